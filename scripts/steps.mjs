@@ -2,18 +2,32 @@
 import { spawnSync } from 'node:child_process';
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
+import { beginBuild } from './build-digest.mjs';
 
 export const ROOT = join(import.meta.dirname, '..');
 
 const OPTIONS = { cwd: ROOT, stdio: 'inherit' };
 
 const node = (...words) => spawnSync(process.execPath, words, OPTIONS);
-const tsc = (project) => () => node('node_modules/typescript/bin/tsc', '-p', `${project}/tsconfig.json`);
+
+/** All that a project may import. The projects reach into each other's folders, and into the built package. */
+const SOURCES = ['src', 'dist', 'examples', 'bench', 'test', 'bench/peers/node_modules/.package-lock.json'];
+
+/** Compiles a project into its folder dist/, unless that is current. */
+const tsc = (project) => () => {
+  const finishBuild = beginBuild(ROOT, SOURCES, `${project}/dist`);
+  if (finishBuild === undefined) return { status: 0 };
+  console.error(`building ${project}`);
+  const result = node('node_modules/typescript/bin/tsc', '-p', `${project}/tsconfig.json`);
+  if (result.status === 0) finishBuild();
+  return result;
+};
 
 /** Installs the packages of a folder, unless they are newer than its lockfile. */
 const install = (folder) => () => {
   const modifiedMs = (path) => statSync(join(ROOT, folder, path), { throwIfNoEntry: false })?.mtimeMs ?? 0;
   if (modifiedMs('node_modules/.package-lock.json') > modifiedMs('package-lock.json')) return { status: 0 };
+  console.error(`installing the packages of ${folder}`);
   // On Windows, npm is a batch file, which only a shell can start.
   return spawnSync(`npm ci --prefix ${folder} --include=dev`, { ...OPTIONS, shell: true });
 };
@@ -40,7 +54,6 @@ const done = new Set();
  */
 export function build(name) {
   if (done.has(name)) return;
-  console.error(`building ${name}`);
   const { status, signal, error } = STEPS[name]();
   if (status !== 0) {
     const reason = error?.message ?? `it ended with ${signal ?? status}`;

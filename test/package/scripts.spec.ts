@@ -1,9 +1,10 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { cp, mkdir, writeFile } from 'node:fs/promises';
+import { cp, mkdir, rm, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
+import { beginBuild } from '../../scripts/build-digest.mjs';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { REPOSITORY } from './installed-package.js';
 
@@ -42,6 +43,18 @@ describe('a script that builds and runs a program', () => {
     expect(npmRun(await withProgram(program, 'process.exit(4)'), 'crash')).toMatchObject({ status: 4, stdout: '' });
   });
 
+  it('compiles again only after a failure or a change', async () => {
+    const dir = await withProgram('', "process.exit(Number(require('node:fs').existsSync('fail')))");
+    await writeFile(join(dir, 'node_modules/typescript/package.json'), '{}');
+    const compiles = () => npmRun(dir, 'crash').stderr.includes('building test/crash');
+    await writeFile(join(dir, 'fail'), '');
+    expect(compiles()).toBe(true);
+    await rm(join(dir, 'fail'));
+    expect([compiles(), compiles()]).toEqual([true, false]);
+    await writeFile(join(dir, 'test/crash/main.ts'), '');
+    expect(compiles()).toBe(true);
+  });
+
   it.each([
     ['Ctrl-C', 'SIGINT', -1],
     ['SIGTERM to npm alone', 'SIGTERM', 1],
@@ -54,6 +67,48 @@ describe('a script that builds and runs a program', () => {
     await once(npm.stdout, 'readable');
     process.kill(group * npm.pid, signal);
     expect((await npm.stdout.toArray()).join('')).toBe('ready\ncleaned up\n');
+  });
+});
+
+describe('a finished build', () => {
+  const begin = (dir: string) => beginBuild(dir, ['src'], 'dist');
+
+  async function builtClone(): Promise<string> {
+    const dir = await cloneWith({ 'src/index.ts': 'source', 'dist/index.js': 'bundle' });
+    begin(dir)();
+    return dir;
+  }
+
+  it('stays current if only times, specs or docs change', async () => {
+    const dir = await builtClone();
+    await utimes(join(dir, 'dist/index.js'), 0, 0);
+    for (const file of ['src/index.spec.ts', 'README.md']) await writeFile(join(dir, file), 'other');
+    expect(begin(dir)).toBeUndefined();
+  });
+
+  it.each(['src/index.ts', 'src/new.ts', 'scripts/bundle.mjs', 'package-lock.json', 'dist/index.js', 'dist/new.js'])(
+    'is out of date after a change to %s',
+    async (file) => {
+      const dir = await builtClone();
+      await writeFile(join(dir, file), 'edited');
+      expect(begin(dir)).toBeDefined();
+    },
+  );
+
+  it('is out of date after a later build was interrupted', async () => {
+    const dir = await builtClone();
+    await writeFile(join(dir, 'src/index.ts'), 'edited');
+    begin(dir);
+    await writeFile(join(dir, 'src/index.ts'), 'source');
+    expect(begin(dir)).toBeDefined();
+  });
+
+  it('is out of date if a source changed while it ran', async () => {
+    const dir = await cloneWith({ 'src/index.ts': 'source', 'dist/index.js': 'bundle' });
+    const finish = begin(dir);
+    await writeFile(join(dir, 'src/index.ts'), 'edited');
+    finish();
+    expect(begin(dir)).toBeDefined();
   });
 });
 
