@@ -54,7 +54,7 @@ describe('the prepare step', () => {
       await mkdir(dirname(join(home, path)), { recursive: true });
       await writeFile(join(home, path), text);
     }
-    for (const path of ['scripts', '.gitignore'])
+    for (const path of ['scripts', '.gitignore', '.npmrc'])
       await cp(join(REPOSITORY, path), join(clone, path), { recursive: true });
     await writeFile(join(clone, 'scripts/build.mjs'), `import '@nestjs/cli/bin/nest.js';`);
     succeed(clone, 'npm', 'install', '--ignore-scripts');
@@ -66,7 +66,9 @@ describe('the prepare step', () => {
     succeed(clone, 'git', '-c', 'user.name=test', '-c', 'user.email=test@example.com', 'commit', '-m', 'test');
     const app = join(home, 'app');
     const built = join(app, 'node_modules/mmmq/dist/index.js');
-    succeed(app, 'npm', 'install', `git+file://${clone}`);
+    // `script` gives npm a terminal, and prints what appears on it.
+    const terminal = succeed(app, 'script', '-qec', `npm install git+file://${clone}`, '/dev/null');
+    expect(terminal.match(/mmmq: building from source/g)).toHaveLength(1);
     expect([existsSync(built), await builds()]).toEqual([true, 1]);
     succeed(app, 'npm', 'ci', '--cache', join(home, 'empty-cache'));
     expect([existsSync(built), await builds()]).toEqual([true, 2]);
@@ -82,6 +84,12 @@ describe('the prepare step', () => {
     const [{ files }] = JSON.parse(succeed(clone, 'npm', 'pack', '--json'));
     expect(files.map(({ path }: { path: string }) => path)).toContain('dist/index.js');
     expect(await builds()).toBe(1);
+  });
+
+  it('does not list the files for "npm pack"', () => {
+    const { stdout, stderr } = run(clone, ['npm', 'pack']);
+    expect(stdout).toMatch(/mmmq-0\.0\.0\.tgz\n$/);
+    expect(stdout + stderr).not.toContain('dist/index.js');
   });
 
   it('fails if the build fails or its tools are missing', async () => {
