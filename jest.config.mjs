@@ -4,7 +4,7 @@ const shared = {
   testEnvironment: '<rootDir>/test/lanes/environment.mjs',
   roots: ['<rootDir>/src', '<rootDir>/test'],
   extensionsToTreatAsEsm: ['.ts'],
-  moduleNameMapper: { '^(\\.{1,2}/.*)\\.js$': '$1', '^(\\.{1,2}/.*)\\.cjs$': ['$1.cjs', '$1.cts'] },
+  resolver: '<rootDir>/test/lanes/resolver.cjs',
   transform: {
     '^.+\\.c?ts$': [
       '@swc/jest',

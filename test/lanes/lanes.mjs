@@ -136,6 +136,7 @@ const OUTBOX = ['src/outbox/', 'src/contracts/', 'src/publication/'];
  * - `needs`: servers that must be installed, and `builds`: what is compiled first. See setup.mjs and
  *   scripts/steps.mjs.
  * - `engine`: the lane also runs the end-to-end specs on this engine.
+ * - `nodeFlags`: flags for Jest and its workers.
  */
 export const LANES = {
   quick: {
@@ -166,6 +167,8 @@ export const LANES = {
       KAFKA_SPECS,
     ],
     gate: 'all',
+    // Each spec loads its modules again. With Node 20's small young generation, they are copied many times.
+    nodeFlags: ['--min-semi-space-size=64', '--max-semi-space-size=64'],
     covers: [
       'ARCHITECTURE.md',
       'CHANGELOG.md',

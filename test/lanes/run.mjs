@@ -26,6 +26,7 @@ async function runJest(name, workers, env, jestArguments) {
     env.MMMQ_TEST_LANE_NODE ?? process.execPath,
     [
       '--experimental-vm-modules',
+      ...(LANES[name].nodeFlags ?? []),
       'node_modules/jest/bin/jest.js',
       `--selectProjects=${name}`,
       ...(hasWorkers ? [] : [`--maxWorkers=${workers}`]),
