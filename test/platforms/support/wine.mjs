@@ -1,0 +1,50 @@
+// Node for Windows under Wine. This is JavaScript, so that quick-lane.mjs can use it without Jest.
+import { execFile } from 'node:child_process';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+
+const SOURCES = {
+  wine: "Debian's packages wine and wine64",
+  ld: "Debian's package binutils",
+  micromamba: 'it from conda-forge',
+};
+
+/** Wine 8 lacks a DLL that addons written in Rust need, and TCP keep-alive. */
+const MISSING_DLL = 'LIBRARY bcryptprimitives.dll\nEXPORTS\nProcessPrng = advapi32.SystemFunction036\n';
+const NO_KEEP_ALIVE = "process.binding('tcp_wrap').TCP.prototype.setKeepAlive = () => 0;\n";
+
+async function run([program, ...words], cwd, env = {}) {
+  try {
+    await promisify(execFile)(program, words, { cwd, env: { ...process.env, ...env } });
+  } catch (error) {
+    if (error.code !== 'ENOENT') throw error;
+    throw new Error(`${program} is not on the PATH: install ${SOURCES[program]}`, { cause: error });
+  }
+}
+
+/** The variables with which `wine node.exe` runs the Node that `installWindowsNode` has put into a folder. */
+export const wineEnvironment = (dir) => ({
+  WINEPREFIX: join(dir, 'prefix'),
+  WINEPATH: `Z:${dir}/win;Z:${dir}/win/Library/bin`,
+  WINEDEBUG: '-all',
+  WINEDLLOVERRIDES: 'mscoree,mshtml=',
+  LC_ALL: 'C.UTF-8',
+  NODE_OPTIONS: `--require "Z:${dir}/wine.cjs"`,
+});
+
+/**
+ * Installs Node, and any other packages of conda-forge for Windows.
+ * @param dir a folder outside any project, because Wine's prefix links to the root directory
+ */
+export async function installWindowsNode(dir, packages = []) {
+  const create = ['micromamba', 'create', '-qy', '-p', join(dir, 'win'), '-c', 'conda-forge', '--platform', 'win-64'];
+  await run([...create, 'nodejs=22', ...packages], dir);
+  await writeFile(join(dir, 'wine.cjs'), NO_KEEP_ALIVE);
+  await writeFile(join(dir, 'bcryptprimitives.def'), MISSING_DLL);
+  await run('ld -m i386pep --shared -e 0 -o win/bcryptprimitives.dll bcryptprimitives.def'.split(' '), dir);
+  await run(['wine', 'winecfg', '-v', 'win10'], dir, wineEnvironment(dir));
+}
+
+/** Ends the programs of this folder's prefix, and no others. `wineserver` fails if there are none. */
+export const stopWine = (dir) => run(['wineserver', '-k'], dir, wineEnvironment(dir)).catch(() => undefined);
