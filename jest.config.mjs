@@ -1,13 +1,18 @@
+import { createHash } from 'node:crypto';
 import { e2eSpecsOn, LANES, testMatchOf } from './test/lanes/lanes.mjs';
 
 const shared = {
+  // Jest names its caches after this. With one name per clone, the lanes share the file index and the compiled files.
+  id: createHash('sha1')
+    .update(import.meta.dirname)
+    .digest('hex'),
   testEnvironment: '<rootDir>/test/lanes/environment.mjs',
   roots: ['<rootDir>/src', '<rootDir>/test'],
   extensionsToTreatAsEsm: ['.ts'],
   resolver: '<rootDir>/test/lanes/resolver.cjs',
   transform: {
     '^.+\\.c?ts$': [
-      '@swc/jest',
+      '<rootDir>/test/lanes/transformer.cjs',
       {
         jsc: {
           target: 'es2023',
