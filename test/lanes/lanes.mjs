@@ -46,6 +46,11 @@ const SLOW_UNITS = [
   'src/express/broker-express.adapter.spec.ts',
   'src/message/batch.parser.spec.ts',
 ];
+/** They start a broker and a consumer for each test, and wait for real timeouts. The gate runs them in the e2e lane. */
+const OVER_SOCKETS = [
+  'test/conformance/testing-broker.conformance.spec.ts',
+  'test/conformance/wire.conformance.spec.ts',
+];
 /** Runs the TypeScript compiler on all the source. The gate runs it in the package lane. */
 const RELEASED_TYPES = 'test/compatibility/types.spec.ts';
 /** Needs `node:sqlite`. */
@@ -159,6 +164,7 @@ export const LANES = {
       ...DAMAGE_FILES,
       ...SLOW_ON_FILES,
       ...SLOW_UNITS,
+      ...OVER_SOCKETS,
       ...SHARED_DIRECTORY,
       RELEASED_TYPES,
       RELEASED_INDEX,
@@ -181,7 +187,14 @@ export const LANES = {
     ],
   },
   e2e: {
-    include: ['test/e2e/', ...specs('counts/direct-route'), ...SHARED_DIRECTORY, ...NEED_BUILD, ...SLOW_UNITS],
+    include: [
+      'test/e2e/',
+      ...specs('counts/direct-route'),
+      ...SHARED_DIRECTORY,
+      ...NEED_BUILD,
+      ...SLOW_UNITS,
+      ...OVER_SOCKETS,
+    ],
     exclude: QUICK_E2E,
     gate: [
       ...specs(
@@ -197,6 +210,7 @@ export const LANES = {
         'e2e/bundle',
       ),
       ...SLOW_UNITS,
+      ...OVER_SOCKETS,
     ],
     covers: [
       ...MANUAL,
