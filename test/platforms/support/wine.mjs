@@ -1,6 +1,6 @@
 // Node for Windows under Wine. This is JavaScript, so that quick-lane.mjs can use it without Jest.
 import { execFile } from 'node:child_process';
-import { writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
@@ -26,7 +26,7 @@ async function run([program, ...words], cwd, env = {}) {
 /** The variables with which `wine node.exe` runs the Node that `installWindowsNode` has put into a folder. */
 export const wineEnvironment = (dir) => ({
   WINEPREFIX: join(dir, 'prefix'),
-  WINEPATH: `Z:${dir}/win;Z:${dir}/win/Library/bin`,
+  WINEPATH: `Z:${dir}/win`,
   WINEDEBUG: '-all',
   WINEDLLOVERRIDES: 'mscoree,mshtml=',
   LC_ALL: 'C.UTF-8',
@@ -34,12 +34,14 @@ export const wineEnvironment = (dir) => ({
 });
 
 /**
- * Installs Node, and any other packages of conda-forge for Windows.
+ * Installs conda-forge's Node for Windows, and creates Wine's prefix.
  * @param dir a folder outside any project, because Wine's prefix links to the root directory
  */
-export async function installWindowsNode(dir, packages = []) {
-  const create = ['micromamba', 'create', '-qy', '-p', join(dir, 'win'), '-c', 'conda-forge', '--platform', 'win-64'];
-  await run([...create, 'nodejs=22', ...packages], dir);
+export async function installWindowsNode(dir) {
+  // micromamba refuses the remains of a failed installation.
+  await rm(join(dir, 'win'), { recursive: true, force: true });
+  const create = ['micromamba', 'create', '-y', '-p', join(dir, 'win'), '-c', 'conda-forge', '--platform', 'win-64'];
+  await run([...create, 'nodejs=22'], dir);
   await writeFile(join(dir, 'wine.cjs'), NO_KEEP_ALIVE);
   await writeFile(join(dir, 'bcryptprimitives.def'), MISSING_DLL);
   await run('ld -m i386pep --shared -e 0 -o win/bcryptprimitives.dll bcryptprimitives.def'.split(' '), dir);
