@@ -2,17 +2,28 @@
  * Runs `npm test` with Node for Windows under Wine: npm run test:wine -- [arguments for Jest]
  *
  * Jest needs the Windows builds of its addons, so the run uses a copy of the working tree with its own node_modules.
- * The copy and Node stay in ~/.cache/mmmq-wine for the next run.
+ * The copy and Node stay in the temporary folder mmmq-wine for the next run.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { homedir } from 'node:os';
+import {
+  cpSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ROOT } from '../../scripts/steps.mjs';
 import { installWindowsNode, stopWine, wineEnvironment } from './support/wine.mjs';
 
-const DIR = join(homedir(), '.cache/mmmq-wine');
+/** Not in ~/.cache: on Windows, Jest's globs match nothing below a folder whose name starts with a dot. */
+const DIR = join(tmpdir(), 'mmmq-wine');
 const COPY = join(DIR, 'mmmq');
 const LOG = join(ROOT, 'reports/wine.log');
 const RESULTS = 'reports/lanes/quick.json';
@@ -40,6 +51,8 @@ async function install() {
   writeFileSync(record, lockfile);
 }
 
+mkdirSync(DIR, { recursive: true, mode: 0o700 });
+if (lstatSync(DIR).uid !== process.getuid()) throw new Error(`${DIR} belongs to another user: set TMPDIR`);
 copyWorkingTree();
 await install();
 
