@@ -34,6 +34,10 @@ describe('the check of a history', () => {
   it.each<[string, Entry[]]>([
     ['a former owner that is refused', [...TAKEOVER, ...a.did('renewing', 'lost', 'ending'), ...FINISH]],
     ['a late response', [...ADD, a.started(0), ...a.did('renewing'), b.started(20), a.renewed(15), ...FINISH]],
+    [
+      'a refused renewal before the late response to a retry',
+      [...ADD, a.started(0), ...a.did('ending'), b.started(1), ...a.did('renewing', 'lost', 'retried'), ...FINISH],
+    ],
     ['a late start of the former owner', [...ADD, b.started(10), a.started(0), ...FINISH]],
     [
       'a lock that ends with its process',

@@ -96,8 +96,8 @@ function* finishViolations(stored: StoredJob, entries: readonly Entry[]): Genera
 interface Owner extends Run {
   lockedUntilMs: number;
   isEnding: boolean;
-  /** Whether a later attempt had started before this one's latest call was made. */
-  wasReplaced: boolean;
+  /** Whether a later attempt had started before this one's latest call of each kind. The two calls may overlap. */
+  wasReplaced: { renewing: boolean; ending: boolean };
 }
 
 /**
@@ -119,16 +119,17 @@ function* ownerViolations(history: readonly Entry[]): Generator<string> {
         if (other.attempt === attempt) yield `attempt ${attempt} of ${job} was given to ${other.node} and to ${node}`;
         else if (other.attempt < attempt && isLocked) yield `${node} got ${job} while ${other.node} had its lock`;
       }
-      ownersOf.set(job, [...owners, { ...entry, isEnding: false, wasReplaced: false }]);
+      ownersOf.set(job, [...owners, { ...entry, isEnding: false, wasReplaced: { renewing: false, ending: false } }]);
       continue;
     }
     const owner = owners.find((each) => each.attempt === attempt && each.node === node);
     if (owner === undefined) yield `${node} has recorded "${entry.kind}" for ${job}, which it did not start`;
     else if (entry.kind === 'renewing' || entry.kind === 'ending') {
-      owner.wasReplaced = owners.some((other) => other.attempt > attempt);
+      owner.wasReplaced[entry.kind] = owners.some((other) => other.attempt > attempt);
       owner.isEnding ||= entry.kind === 'ending';
     } else if (entry.kind !== 'holding' && entry.kind !== 'lost') {
-      if (owner.wasReplaced) yield `${node} ${entry.kind} ${job} after it had another owner`;
+      const call = entry.kind === 'renewed' ? 'renewing' : 'ending';
+      if (owner.wasReplaced[call]) yield `${node} ${entry.kind} ${job} after it had another owner`;
       if (entry.kind === 'renewed') owner.lockedUntilMs = entry.lockedUntilMs;
     }
   }
