@@ -263,6 +263,16 @@ describe('the index of job queues', () => {
     expect([log.firstOffset >= nextOffset, await waitingIn(next), next.logged]).toEqual([true, 2_000, []]);
   });
 
+  it('fails an erasure if the disk has no room to empty the WAL', async () => {
+    const store = await open(...(await filled(2_000)));
+    const rows = store.store.state.index;
+    rows.emptyWal = () => false;
+    await expect(store.store.compact()).rejects.toMatchObject({ code: 'MMMQ_DISK_FULL' });
+    delete rows.emptyWal;
+    await store.store.compact();
+    expect(await waitingIn(store)).toBe(2_000);
+  });
+
   it('is as closed to other users as the data directory, or more', async () => {
     const index = new TinyIndex();
     const dir = join(dirname(index.options.directory), 'data');

@@ -127,7 +127,8 @@ export class QueueCompaction {
     await this.#start(undefined);
     // The index may have been created or rebuilt since the pass last saved it.
     if (keeper.savedOffset < log.firstOffset) await saveIndex();
-    if (keeper.savedOffset >= log.firstOffset || this.#isStopped) return;
+    const isIndexClean = keeper.savedOffset >= log.firstOffset && !keeper.isErasureBlocked;
+    if (isIndexClean || this.#isStopped) return;
     throw new MmmqError(
       ErrorCode.DISK_FULL,
       'the log of the job queues is compacted, but their index still has removed jobs, since the disk is nearly ' +

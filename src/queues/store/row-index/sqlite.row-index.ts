@@ -59,6 +59,8 @@ interface Check {
 /** The rows of a store in an SQLite file. It can be rebuilt from the log. See docs/internals/job-queues.md. */
 export class SqliteRowIndex<Checkpoint> implements RowIndex {
   damage: string | undefined;
+  /** Whether the last `erase` has left removed rows, because the disk had no room to empty the WAL. */
+  isErasureBlocked = false;
   /** What the last write was given. */
   checkpoint: Checkpoint | undefined;
   totals: IndexTotals = { jobCount: 0, queuesWithJobs: 0, logBytes: 0 };
@@ -250,7 +252,8 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
   *erase(): Generator<void> {
     const step = (from: number): boolean => {
       const pageCount = this.#pragma('page_count');
-      if (pageCount > MAX_CLEARED_PAGES || !this.emptyWal()) return false;
+      this.isErasureBlocked = !this.emptyWal();
+      if (this.isErasureBlocked || pageCount > MAX_CLEARED_PAGES) return false;
       this.#pages ??= openIndexPages(this.directory);
       clearGaps(this.#pages, from, Math.min(from + SHRINK_STEP_PAGES, pageCount));
       this.database.exec('PRAGMA shrink_memory');

@@ -164,6 +164,11 @@ export class StateKeeper {
     return runSteps(this.#index.erase(), nextTurn, isStopped);
   }
 
+  /** See `SqliteRowIndex.isErasureBlocked`. */
+  get isErasureBlocked(): boolean {
+    return this.#index?.isErasureBlocked === true;
+  }
+
   /** Never throws. */
   close(): void {
     if (this.#isClosed) return;
