@@ -348,6 +348,8 @@ function isWindows(): boolean {
 
 /** Returns an ID that changes with each boot, or undefined if /proc does not provide one, as on macOS. */
 async function bootId(): Promise<string | undefined> {
+  // On Windows, the path would name an ordinary file on the current drive.
+  if (process.platform !== 'linux') return undefined;
   const id = await readFile('/proc/sys/kernel/random/boot_id', 'latin1').catch(() => '');
   return id.trim() || undefined;
 }

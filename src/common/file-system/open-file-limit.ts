@@ -8,6 +8,8 @@ const SOFT_LIMIT = /Max open files\s+(\d+)/;
  * @returns undefined if /proc does not provide it, as on macOS
  */
 export async function openFileLimit(): Promise<number | undefined> {
+  // On Windows, the path would name an ordinary file on the current drive.
+  if (process.platform !== 'linux') return undefined;
   const limits = await readFile('/proc/self/limits', 'latin1').catch(() => '');
   const limit = SOFT_LIMIT.exec(limits)?.[1];
   return limit === undefined ? undefined : Number(limit);
