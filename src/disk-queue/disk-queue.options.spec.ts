@@ -1,3 +1,4 @@
+import { join, resolve } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { InvalidValueError } from '../core/index.js';
 import { diskQueueSettings, type DiskQueueOptions } from './disk-queue.options.js';
@@ -7,7 +8,7 @@ const GIVEN = { dir: '/var/spool', name: 'orders' };
 describe('disk queue options', () => {
   it('have defaults, except for dir and name', () => {
     expect(diskQueueSettings(GIVEN)).toEqual({
-      dir: '/var/spool',
+      dir: resolve('/var/spool'),
       name: 'orders',
       maxBytesPerFile: 104_857_600,
       minMessageBytes: 1,
@@ -16,7 +17,7 @@ describe('disk queue options', () => {
       syncTimeoutMs: 2000,
     });
     expect(diskQueueSettings({ dir: 'spool', name: 'orders', syncEvery: undefined }).dir).toBe(
-      `${process.cwd()}/spool`,
+      join(process.cwd(), 'spool'),
     );
   });
 
