@@ -436,6 +436,7 @@ export const LANES = {
       'src/inbox/',
       'src/kafka/',
       'src/kafka-consumer/',
+      'src/local/',
       'src/producer/',
       'src/testing/',
       'test/cluster/',
