@@ -13,7 +13,8 @@ const FILES = [
   '._mailer.checkpoint',
   'Thumbs.db',
   'desktop.ini',
-  'Desktop.ini',
+  // On Windows and macOS, this is the same file as desktop.ini.
+  ...(process.platform === 'linux' ? ['Desktop.ini'] : []),
   '.gitignore',
   `.${SEGMENT}.swp`,
   `${SEGMENT}~`,
