@@ -10,7 +10,7 @@ const SOURCES = {
   micromamba: 'it from conda-forge',
 };
 
-/** Wine 8 lacks a DLL that addons written in Rust need, and TCP keep-alive. */
+/** Wine 8 lacks a DLL that programs written in Rust or Go need, and TCP keep-alive. */
 const MISSING_DLL = 'LIBRARY bcryptprimitives.dll\nEXPORTS\nProcessPrng = advapi32.SystemFunction036\n';
 const NO_KEEP_ALIVE = "process.binding('tcp_wrap').TCP.prototype.setKeepAlive = () => 0;\n";
 
@@ -44,8 +44,10 @@ export async function installWindowsNode(dir) {
   await run([...create, 'nodejs=22'], dir);
   await writeFile(join(dir, 'wine.cjs'), NO_KEEP_ALIVE);
   await writeFile(join(dir, 'bcryptprimitives.def'), MISSING_DLL);
-  await run('ld -m i386pep --shared -e 0 -o win/bcryptprimitives.dll bcryptprimitives.def'.split(' '), dir);
   await run(['wine', 'winecfg', '-v', 'win10'], dir, wineEnvironment(dir));
+  // Go looks for it only in the system's folder.
+  const dll = 'prefix/drive_c/windows/system32/bcryptprimitives.dll';
+  await run(`ld -m i386pep --shared -e 0 -o ${dll} bcryptprimitives.def`.split(' '), dir);
 }
 
 /** Ends the programs of this folder's prefix, and no others. `wineserver` fails if there are none. */
