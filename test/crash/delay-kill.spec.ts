@@ -53,7 +53,7 @@ describe('the built broker with delayed messages', () => {
             unanswered.push(message);
           });
           if (response === undefined) return;
-          expect(response.status).toBe(200);
+          if (response.status !== 200) throw new Error(`${id}: ${response.status} ${await response.text()}`);
           if (random() > 0.2) due.add(id);
           else {
             const url = `${broker.url}/messages/delayed?topic=${topic}&id=${id}`;

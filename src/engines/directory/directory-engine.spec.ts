@@ -95,7 +95,19 @@ describe('the owner of a directory', () => {
     await owner.close();
     expect((await appendId(node.t, 'x', 0)).voided).toEqual(new Set([0]));
     expect(await appendId(node.t, 'y', 0)).toEqual({ offsets: [1] });
-    expect(await appendId(journal, 'x', 0)).toMatchObject({ offsets: [], failure: { code: ErrorCode.APPEND_FAILED } });
+    expect((await appendId(journal, 'x', 0)).voided).toEqual(new Set([0]));
+  });
+
+  it.each([1, 2])('fails no append to a journal that has grown since the check, with %i nodes', async (count) => {
+    const dir = await newDirectory();
+    const owner = await open(dir);
+    if (count === 2) await open(dir);
+    const journal = await owner.create('@delay');
+    await journal.append(payloads(0, 1));
+    let outcome = await appendId(journal, 'x', 0);
+    expect([outcome.failure, outcome.voided?.size ?? 0]).toEqual([undefined, count - 1]);
+    if (outcome.voided !== undefined) outcome = await appendId(journal, 'x', journal.nextOffset);
+    expect([outcome, journal.nextOffset]).toEqual([{ offsets: [1] }, 2]);
   });
 
   it('keeps the directory from a process that does not share while it moves to its thread', async () => {

@@ -73,7 +73,9 @@ export class MirroredLog implements TopicLog {
   }
 
   append(payloads: readonly Payload[], idCheck?: IdCheck, options?: AppendOptions): Promise<AppendOutcome> {
-    const ids = idCheck && { checkedTo: idCheck.checkedTo, ids: payloads.map((_, index) => idCheck.idOf(index)) };
+    // A lone node is the only writer, so its own lookup is enough.
+    const needed = this.isShared ? idCheck : undefined;
+    const ids = needed && { checkedTo: needed.checkedTo, ids: payloads.map((_, index) => needed.idOf(index)) };
     const check = ids?.ids.some((id) => id !== undefined) === true ? ids : undefined;
     return this.node.call('append', this.topic, payloads, check, options).catch(failedAppend);
   }

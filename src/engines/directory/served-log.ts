@@ -119,14 +119,17 @@ export class ServedLog {
     for (const append of group) {
       const { payloads, check } = append;
       const from = Math.max(check?.checkedTo ?? Infinity, file.nextOffset - ID_CHECK_MAX_DISTANCE, file.firstOffset);
-      const failure = from < recent.from ? await this.#recall(recent, from) : undefined;
+      // Only its journal knows the ids of an internal log's records, so it must look them up again.
+      const isCheckTooOld = from < recent.from && isInternalLog(file.topic);
+      const failure = from < recent.from && !isCheckTooOld ? await this.#recall(recent, from) : undefined;
       if (failure !== undefined) {
         append.resolve({ offsets: [], failure });
         continue;
       }
       const placeOf = (payload: Payload, index: number): number | undefined => {
         const id = check?.ids[index];
-        if (id !== undefined && (newIds.has(id) || (recent.offsets.get(id) ?? -1) >= from)) return undefined;
+        if (id !== undefined && (isCheckTooOld || newIds.has(id) || (recent.offsets.get(id) ?? -1) >= from))
+          return undefined;
         if (id !== undefined) newIds.set(id, admitted.length);
         return admitted.push(payload) - 1;
       };
@@ -144,8 +147,6 @@ export class ServedLog {
   async #recall(recent: RecentIds, from: number): Promise<MmmqError | undefined> {
     const { file } = this;
     try {
-      // Only its journal knows the ids of an internal log's records.
-      if (isInternalLog(file.topic)) throw new Error('another process has appended meanwhile');
       for (let next = from; next < recent.from;) {
         for (const { offset, payload } of await file.read(next, READ_LIMITS)) {
           const id = payload && readStored(payload)?.id;
