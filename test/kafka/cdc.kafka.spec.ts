@@ -341,7 +341,10 @@ describe('change data capture with Debezium', () => {
     await expectTask(shop, 'RUNNING');
     expect(await shop.run('verify')).toMatchObject({ code: 1, output: expect.stringContaining('1 not found') });
     expect(await problemsOf(shop)).toEqual(expect.arrayContaining(['SLOT_AHEAD', 'EVENTS_MISSING']));
-    expect(await shop.run('backfill')).toMatchObject({ code: 2, notes: expect.stringContaining('rollback" first') });
+    expect(await shop.run('backfill')).toMatchObject({
+      code: 2,
+      notes: expect.stringMatching(/"mmmq outbox cdc rollback --database \S+ --kafka \S+ --operator ops" first/),
+    });
     await expectRecovery(shop, lost);
   });
 
