@@ -91,7 +91,8 @@ export function openIndexFile(directory: string): Database {
   try {
     // The exclusive mode comes first, so that the WAL needs no shared memory.
     database.exec('PRAGMA locking_mode = EXCLUSIVE');
-    if (isNew) database.exec(`PRAGMA page_size = ${PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL`);
+    if (isNew)
+      database.exec(`PRAGMA page_size = ${PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL`);
     // With NORMAL, a power failure may lose the last transactions. That is safe, because the log has them too.
     database.exec(`PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON; PRAGMA cache_size = -${CACHE_KIB};
       PRAGMA temp_store = MEMORY; PRAGMA cell_size_check = ON; PRAGMA journal_size_limit = ${WAL_KEPT_BYTES}`);
