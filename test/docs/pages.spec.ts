@@ -62,9 +62,11 @@ describe('the documentation', () => {
   });
 
   it('has every page that a message, comment, setting or alert names', () => {
+    // Changing a message there makes the qualification evidence stale, so it may lead through a redirect.
+    const isQualified = (file: string) => file.startsWith('src/kafka/protocol/');
     const missing = FILES.filter((file) => /^(src|config|deploy)\//.test(file)).flatMap((file) =>
       [...read(file).matchAll(/\b(docs\/[\w/-]+\.md)(?:#[\w-]+)?/g)]
-        .filter(([address, page]) => !exists(address) || isRedirect(page))
+        .filter(([address, page]) => !exists(address) || (isRedirect(page) && !isQualified(file)))
         .map(([address]) => `${file}: ${address}`),
     );
     expect(missing).toEqual([]);
