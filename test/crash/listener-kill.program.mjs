@@ -46,7 +46,11 @@ const app = await NestFactory.createApplicationContext(root, { logger: false });
 if (messages.length > 0) await app.get(Producer).produceBatch(messages);
 
 const tasks = app.get(TasksService);
-if (redrives) await tasks.redrive('work', { all: true });
+if (redrives) {
+  // A new leader cannot know whether a task that it finds has run before, so it would count one crash more.
+  while (tasks.executor.leader?.isFirstStart !== false) await setTimeout(10);
+  await tasks.redrive('work', { all: true });
+}
 while (tasks.list().items.some(({ state }) => state === 'running')) await setTimeout(10);
 
 const topics = app.get(TopicQueueService);
