@@ -4,7 +4,7 @@ import { DEFAULT_PAGE_LIMIT, type MessageQuery, type MessageView, type Page } fr
 import { type LogEntry, OperationError } from '../../../core/index.js';
 import { readStored, startOfTime } from '../../../message/index.js';
 import type { TopicQueue } from '../../topic-queue/index.js';
-import { readUnlessTrimmed } from '../dead-letters/dead-letter-log.js';
+import { readUnlessTrimmed } from '../dead-letters/index.js';
 import { offsetOfCursor } from '../request-checks.js';
 import { matcherOf, type SearchSignal } from './message-matcher.js';
 
