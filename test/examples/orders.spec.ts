@@ -38,6 +38,7 @@ describe('the orders example', () => {
       return isMailed && isPacked && invoice === 'invoice-1.pdf';
     });
     await application.end();
-    expect(application.errors).toBe('');
+    // The tests' server does not sync, which is worth this warning.
+    expect(application.errors.replace(/^.* has fsync off.*\n/m, '')).toBe('');
   });
 });

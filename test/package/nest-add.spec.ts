@@ -78,7 +78,9 @@ describe('nest add mmmq', () => {
     const added = await filesOf(dir);
     expect(added['.gitignore']).toBe('/dist\n\n# Messages stored by mmmq\n/data\n');
     expect(added['src/main.ts']).toContain('// the application\n  app.enableShutdownHooks();\n  await app.listen');
-    expect(added['src/app.module.ts']).toContain(`  imports: [${CALL}],\n  providers: [OrderEventsListener],\n`);
+    expect(added['src/app.module.ts']).toContain(
+      `  imports: [\n    ${CALL},\n  ],\n  providers: [OrderEventsListener],\n`,
+    );
 
     expect(await nestAdd(dir)).toContain('mmmq is already set up in src/app.module.ts');
     expect(await filesOf(dir)).toEqual(added);
