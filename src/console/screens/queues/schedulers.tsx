@@ -50,6 +50,7 @@ export function Schedulers({ queue }: { readonly queue?: string }): VNode {
     <PagedTable
       loaded={loaded}
       label="Schedulers"
+      isStacked={queue === undefined}
       columns={queue === undefined ? [QUEUE_COLUMN, ...COLUMNS] : COLUMNS}
       keyOf={(row) => `${row.queue} ${row.id}`}
       empty={empty}
