@@ -58,7 +58,7 @@ describe('the built site', () => {
     await open('/docs/');
     const links = await page.locator('.VPSidebar a').evaluateAll((all) => all.map((a) => a.getAttribute('href')));
     const pages: string[] = siteFiles().filter((file: string) => /^docs\/(?!README).*\.md$/.test(file));
-    const addressOf = (file: string) => `/${pageOf(file)}`.replace(/index\.md$/, '').replace(/md$/, 'html');
+    const addressOf = (file: string) => `/${pageOf(file)}`.replace(/md$/, 'html');
     expect(pages.length).toBeGreaterThan(50);
     expect(pages.filter((file) => !links.includes(addressOf(file)))).toEqual(pages.filter(isRedirect));
   });
