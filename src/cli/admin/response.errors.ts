@@ -66,7 +66,8 @@ export function responseError({ status, headers, body }: Response, { url, port, 
   if (detail !== undefined && isProblem === (port.path !== '') && !detail.startsWith('there is no such route'))
     return new CommandError(detail, status === 404 || status === 410 ? ExitCode.NOT_FOUND : ExitCode.FAILED);
   return new CommandError(
-    `${url} is not the ${port.name} of an mmmq broker (HTTP ${status}); ${setUrl} to it, with any path prefix`,
+    `${url} is not the ${port.name} of an mmmq broker (HTTP ${status}); ${setUrl} to it, with any path prefix, ` +
+      'or pass --dir or --database',
   );
 }
 
