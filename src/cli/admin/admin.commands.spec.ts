@@ -291,6 +291,7 @@ describe('mmmq dispatchers', () => {
     expect(await run('topics forget-checkpoint life.a life')).toEqual(failure(2, '--yes'));
     await ok('topics forget-checkpoint life.a life -y');
     expect((await json('topics show life.a')).positions).toEqual([]);
+    expect(await ok('topics show life.a')).toMatch(/Dispatchers.* none reads this topic/);
   });
 
   it('shows why a dispatcher is stuck, and retries and skips the message', async () => {
@@ -445,6 +446,7 @@ describe('the connection', () => {
       [`status --url ${closed}`, 3, 'start the broker with --admin-port'],
       [`tail a --url ${closed}`, 3, 'nothing listens'],
       [`status --url ${broker.url}`, 2, 'is not the admin API'],
+      [`topics list --url ${broker.url}`, 2, 'or pass --dir or --database'],
       [`publish a 1 --url ${broker.url}/mmmq`, 2, 'is not the publish port'],
       [`status --url ${broker.url.replace('http', 'https')}`, 2, 'use http://'],
       [`status --url ${broker.url.replace('//', '//user:secret@')}`, 2, 'must have no user'],

@@ -74,6 +74,7 @@ async function show({ client, output }: Context, topic: string): Promise<void> {
       ['Retention', retentionText(detail.retention)],
       ['Conflict', detail.retentionConflict],
       ['Held by', heldBy.map(holderText).join(', ') || undefined],
+      ['Dispatchers', detail.positions.length === 0 ? 'none reads this topic' : undefined],
     ]),
     ...(await output.section(columns, detail.positions)),
   ]);
