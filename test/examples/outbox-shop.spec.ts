@@ -43,10 +43,10 @@ describe('the outbox example', () => {
       await client.connect();
       // PostgreSQL finishes the statements that the process has sent, so a claim can commit after the kill.
       await until(async () => (await client.query(OTHER_SESSIONS)).rowCount === 0);
-      // Expire any claim, as if the process had died between the commit and the publish.
+      // Expire any claim, as if the process had died between the commit and the publish. The schema requires both times
+      // to be equal, which two readings of clock_timestamp() are only by chance.
       await client.query(
-        'UPDATE mmmq_outbox.outbox_delivery SET claim_until = clock_timestamp(), ' +
-          `eligible_at = clock_timestamp() WHERE state = 'CLAIMED'`,
+        `UPDATE mmmq_outbox.outbox_delivery SET claim_until = now(), eligible_at = now() WHERE state = 'CLAIMED'`,
       );
       const { rows } = await client.query('SELECT item FROM shop_order ORDER BY item');
       expect(rows).toEqual([{ item: 'coffee' }, { item: 'tea' }]);

@@ -132,11 +132,11 @@ export class OutboxFixture {
   /** Expires claim leases now. Locks rows in id order, like the outcome transaction, to avoid a deadlock. */
   async expireClaims(eventId?: string): Promise<void> {
     await this.query(
-      `UPDATE outbox_delivery SET claim_until = clock_timestamp() - interval '1 microsecond',
-         eligible_at = clock_timestamp() - interval '1 microsecond'
+      `UPDATE outbox_delivery SET claim_until = statement_timestamp() - interval '1 microsecond',
+         eligible_at = statement_timestamp() - interval '1 microsecond'
        WHERE state = 'CLAIMED' AND event_id IN (
          SELECT event_id FROM outbox_delivery WHERE state = 'CLAIMED' AND ($1::text IS NULL OR event_id = $1)
-         ORDER BY event_id FOR UPDATE)`.replaceAll('clock_timestamp()', 'statement_timestamp()'),
+         ORDER BY event_id FOR UPDATE)`,
       [eventId ?? null],
     );
   }
