@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from '@jest/globals';
 import { build } from 'esbuild';
@@ -25,9 +25,9 @@ it.each(['cjs', 'esm'] as const)('finds the installed package from a %s bundle, 
   await build({ stdin, outfile, format, bundle: true, platform: 'node', banner: { js } });
   const run = () => spawnSync(process.execPath, [outfile], { encoding: 'utf8', env: {} });
   expect(run().stderr).toContain('MmmqError: cannot find dist/outbox/migrations of the mmmq package');
-  mkdirSync(join(dir, 'node_modules'));
-  symlinkSync(ROOT, join(dir, 'node_modules/mmmq'), 'junction');
-  expect(run().stdout).toBe(`${join(ROOT, 'dist/outbox/migrations')}\n`);
+  const installed = join(realpathSync(dir), 'node_modules/mmmq');
+  cpSync(join(ROOT, 'package.json'), join(installed, 'package.json'));
+  expect(run().stdout).toBe(`${join(installed, 'dist/outbox/migrations')}\n`);
 });
 
 it('is used instead of import.meta and JSON imports, which CommonJS lacks', () => {
