@@ -114,9 +114,13 @@ class Run {
     private readonly jobs: number,
     private readonly options: Omit<Task, keyof Part>,
   ) {
-    // Longest parts first, so no core idles at the end. With --bail, crashes run first.
-    const weight = ({ workload, part }: Part): number =>
-      part === 'repair' ? 2 : workload.startsWith('sixty-four') || part === 'errors' ? 1 : 0;
+    // Longest parts first, so no core idles at the end. With --bail, crashes run first. The first workload's errors
+    // run with them, because they find most faults in the handling of errors.
+    const weight = ({ workload, part }: Part): number => {
+      if (part === 'repair') return 2;
+      if (options.isBailing && workload === parts[0]?.workload) return 0;
+      return workload.startsWith('sixty-four') || part === 'errors' ? 1 : 0;
+    };
     this.waiting = [...parts].sort((a, b) => (options.isBailing ? weight(a) - weight(b) : weight(b) - weight(a)));
   }
 
