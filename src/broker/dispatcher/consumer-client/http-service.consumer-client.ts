@@ -17,7 +17,7 @@ import { failureReason, FailureReason } from './failure-reason.js';
  * pass it on unread. Only the final response is size-limited, so endless 1xx responses keep the broker busy until the
  * deadline.
  */
-@BeforeInstances(injectHttpService)
+@BeforeInstances(injectHttpService, 'HttpService')
 @Injectable()
 export class HttpServiceConsumerClient implements ConsumerClient {
   private closed = false;
@@ -44,7 +44,10 @@ export class HttpServiceConsumerClient implements ConsumerClient {
   }
 }
 
-/** The root entry point exports the client, and axios would double the time that it takes to load. */
+/**
+ * The root entry point exports the client, and axios would double the time that it takes to load. This also runs in an
+ * application that only provides `HttpService`, because `ModuleRef.create` can create a class that is no provider.
+ */
 async function injectHttpService(): Promise<void> {
   const { HttpService: token } = await import('@nestjs/axios');
   Inject(token)(HttpServiceConsumerClient, undefined, 0);
