@@ -4,23 +4,26 @@ import { inRounds, oneByOne } from '../harness/rounds.js';
 import type { StartCost } from '../harness/start-cost.js';
 import { ratioOf, seriesOf } from '../harness/statistics.js';
 
-type Subject = 'empty Nest application' | 'README example';
+type Subject = 'empty Nest application' | 'README example' | 'the same on LocalModule';
 
 /** A start is short, and garbage collection makes its figures vary. */
 const STARTS_PER_ROUND = 5;
 
 export const start: Benchmark = {
   name: 'start',
-  description: 'LocalModule adds little to the start of a Nest application',
+  description: 'MmmqModule adds little to the start of a Nest application',
 
   async measure(bench) {
+    const runExample = async (program: string): Promise<StartCost> =>
+      runProgram(programPath('harness', program), await bench.directory());
     const results = await inRounds(bench.scale.rounds * STARTS_PER_ROUND, 'start', (round) =>
       oneByOne<Subject, StartCost>(round, {
         'empty Nest application': () => runProgram(programPath('baselines', 'empty-application'), null),
-        'README example': async () => runProgram(programPath('harness', 'local-application'), await bench.directory()),
+        'README example': () => runExample('readme-application'),
+        'the same on LocalModule': () => runExample('local-application'),
       }),
     );
-    const { 'empty Nest application': empty, 'README example': example } = results;
+    const { 'empty Nest application': empty, 'README example': example, 'the same on LocalModule': local } = results;
     return {
       tables: [
         {
@@ -37,6 +40,11 @@ export const start: Benchmark = {
           label: 'CPU time / empty application',
           measured: ratioOf(example, empty, ({ cpuMs }) => cpuMs),
           rule: { atMost: 1.5 },
+        },
+        {
+          label: 'CPU time / LocalModule',
+          measured: ratioOf(example, local, ({ cpuMs }) => cpuMs),
+          rule: { atMost: 1.15 },
         },
         {
           label: 'extra resident MB',

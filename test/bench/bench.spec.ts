@@ -103,6 +103,7 @@ describe('the benchmarks with --tiny', () => {
       const { stdout } = await run(process.execPath, [BENCH, 'start', '--tiny', '--dir', dir]);
 
       expect(stdout).toMatch(/CPU time \/ empty application +\d.* ≤ 1\.5 /);
+      expect(stdout).toMatch(/CPU time \/ LocalModule +\d.* ≤ 1\.15 /);
       expect(stdout).toMatch(/extra resident MB +\d.* ≤ 20 /);
       expect(await readdir(dir)).toEqual([]);
     },
