@@ -8,7 +8,7 @@ import type { LocalConsumerOptions, LocalOptions, LocalRouteOptions } from '../l
 
 /** Events and jobs in a data directory. Several processes of one machine may name the same one. */
 export interface DirectoryStore {
-  /** Created if missing. A relative path is resolved against the working directory. */
+  /** The data directory, which is created if missing. A relative path is resolved against the working directory. */
   readonly dir: string;
   /**
    * How long startup waits for a process that holds the directory without sharing it. 0 to 3,600,000 ms. The default is
@@ -63,20 +63,30 @@ export type KeptJobs =
 export interface JobDefaults {
   /** The most attempts of a job, including the first. Default 1. */
   readonly attempts?: number | undefined;
-  /** The delay between attempts: milliseconds, or `{ type: 'exponential', delay: 1000 }`. */
+  /** The delay between attempts: milliseconds, or `{ type: 'exponential', delay: 1000 }`. Default 0. */
   readonly backoff?:
     | number
     | { readonly type: string; readonly delay?: number | undefined; readonly jitter?: number | undefined }
     | undefined;
+  /** Milliseconds before a new job can start. Default 0. */
   readonly delay?: number | undefined;
+  /** Jobs with 0 go first, then those with 1, and so on. Default 0. */
   readonly priority?: number | undefined;
+  /** Adds each job to the front of its queue. Default false. */
   readonly lifo?: boolean | undefined;
+  /** Like `jobs.removeOnComplete`, but stored with each job, so it overrides that option. */
   readonly removeOnComplete?: KeptJobs | undefined;
+  /** Like `jobs.removeOnFail`, but stored with each job, so it overrides that option. */
   readonly removeOnFail?: KeptJobs | undefined;
+  /** The most lines of `job.log` that a job keeps. Default: no limit. */
   readonly keepLogs?: number | undefined;
+  /** The most stack traces of failed attempts that a job keeps. Default: no limit. */
   readonly stackTraceLimit?: number | undefined;
+  /** The largest size of a job's data as JSON, in bytes. `jobs.limits.maxDataBytes` applies too. */
   readonly sizeLimit?: number | undefined;
+  /** The job's creation time, in epoch milliseconds. Default: the time of the add. */
   readonly timestamp?: number | undefined;
+  /** The group of each job, as `{ id }`. The groups of a queue take turns. */
   readonly group?: { readonly id: string | number } | undefined;
 }
 
@@ -89,7 +99,7 @@ export interface JobsOptions {
    * job nor its worker has the option. By default, all are kept.
    */
   readonly removeOnComplete?: KeptJobs | undefined;
-  /** The same for failed jobs. */
+  /** Which failed jobs each queue keeps, in the form of `removeOnComplete`. By default, all are kept. */
   readonly removeOnFail?: KeptJobs | undefined;
   /** Raises or lowers the limits of the queues, such as `maxDataBytes`. They apply in the console too. */
   readonly limits?:
@@ -138,15 +148,15 @@ export interface ErrorHandler {
 export interface MmmqOptions {
   /**
    * Where events and jobs are kept: a directory or a PostgreSQL URL. `{ dir }` and `{ postgres: { url } }` take further
-   * options. Without this key, it is `./data`. The value `undefined` fails startup, so that an unset variable cannot
-   * put the data into that directory.
+   * options. Default `./data`. The value `undefined` fails startup, so that an unset variable cannot put the data into
+   * that directory.
    */
   readonly store?: string | DirectoryStore | PostgresStore | undefined;
   /** Delivery, retention, schedules and limits of events. */
   readonly events?: EventsOptions | undefined;
   /**
-   * Keeps BullMQ's jobs in the store, and replaces `BullModule.forRoot`. It needs BullMQ 6. Default false, because an
-   * application may keep its jobs on Redis.
+   * Keeps BullMQ's jobs in the store, and replaces `BullModule.forRoot`. It needs BullMQ 6. It is off unless you ask
+   * for it, because an application may keep its jobs on Redis. Default false.
    */
   readonly jobs?: boolean | JobsOptions | undefined;
   /** Serves the console at `/mmmq/console`, with the admin API and the metrics. Default false. */

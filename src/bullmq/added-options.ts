@@ -7,15 +7,15 @@
 export interface WorkerSupervision<Job> {
   /**
    * On mmmq, an attempt that takes longer fails with `MMMQ_JOB_TIMEOUT`, its signal aborts, and its slot is free. A
-   * function gives each job its own timeout, or undefined for none. Redis ignores this option.
+   * function gives each job its own timeout, or undefined for none. Redis ignores this option. Default: no limit.
    */
   jobTimeoutMs?: number | ((job: Job) => number | undefined) | undefined;
   /**
    * On mmmq, how long `close()` waits for active jobs. They then go back to the front of the queue, and spend no
-   * attempt. Redis ignores this option.
+   * attempt. Redis ignores this option. Default: no limit.
    */
   shutdownTimeoutMs?: number | undefined;
-  /** On mmmq, lets `cancelJob` abort the signals of this worker's jobs. Redis ignores this option. */
+  /** On mmmq, lets `cancelJob` abort the signals of this worker's jobs. Redis ignores this option. Default false. */
   allowRemoteCancel?: boolean | undefined;
 }
 

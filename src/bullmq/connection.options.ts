@@ -23,7 +23,10 @@ export interface CommonConnectionOptions {
    * seconds. It applies if neither the job nor its worker has the option. By default, all are kept.
    */
   readonly removeOnComplete?: boolean | number | KeepJobs | undefined;
-  /** The same for failed jobs, including those that this connection cancels. */
+  /**
+   * Which failed jobs each queue keeps, in the form of `removeOnComplete`. That includes the jobs that this connection
+   * cancels. By default, all are kept.
+   */
   readonly removeOnFail?: boolean | number | KeepJobs | undefined;
   /**
    * Lets `inTransaction` and `completeInTransaction` work without a handle, as inside `@Transactional()`:
@@ -44,7 +47,7 @@ export interface CommonConnectionOptions {
 
 /** Jobs in a data directory. Several processes of one machine may name the same one. */
 export interface DirectoryConnection extends CommonConnectionOptions {
-  /** Created if missing. A `LocalModule` or `BrokerModule` may use it too. */
+  /** The data directory, which is created if missing. A `LocalModule` or `BrokerModule` may use it too. */
   readonly dir: string;
   /** With false, this process never owns the directory, and needs another that does. Default true. */
   readonly serve?: boolean | undefined;
@@ -100,7 +103,10 @@ export interface PostgresConnection extends CommonConnectionOptions {
   readonly postgres: {
     /** `postgres://user:password@host:5432/database` */
     readonly url: string;
-    /** Created if missing. Default `mmmq_broker`, which is also that of a broker on the PostgreSQL engine. */
+    /**
+     * The schema of the jobs, which is created if missing. Brokers with the same schema share them. Default
+     * `mmmq_broker`.
+     */
     readonly schema?: string | undefined;
     /** Returns the current password. It is called for each new connection, and replaces that of the URL. */
     readonly password?: (() => string | Promise<string>) | undefined;

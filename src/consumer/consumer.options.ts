@@ -46,8 +46,8 @@ export interface ConsumerOptions extends ListenerErrorOptions {
   /** Maximum request body in bytes, 1 to 64 MiB. Default 16 MiB, the most that a dispatcher sends. */
   readonly maxBodyBytes?: number | undefined;
   /**
-   * What to do with a message whose topic matches no listener. `reject`, the default, makes it a dead letter. `retry`
-   * blocks its topic until a listener exists. `acknowledge` skips it silently.
+   * What to do with a message whose topic matches no listener. `reject` makes it a dead letter. `retry` blocks its
+   * topic until a listener exists. `acknowledge` skips it silently. Default `reject`.
    */
   readonly noListener?: NoListener | undefined;
   /** Best-effort protection against calling a listener twice for one message. Default none. */

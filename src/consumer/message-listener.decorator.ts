@@ -31,9 +31,9 @@ export interface ListenerInboxOptions {
 /** Which messages a listener receives, and how their content is passed. The default is parsed JSON. */
 export interface MessageListenerOptions {
   /**
-   * The dispatcher whose messages this listener receives. `LocalModule` creates it, so listeners with different names
-   * each receive a topic, with their own checkpoints, retries and dead letters. By default a listener receives the
-   * messages of every dispatcher that no listener names.
+   * The dispatcher whose messages this listener receives. `MmmqModule` and `LocalModule` create it, so listeners with
+   * different names each receive a topic, with their own checkpoints, retries and dead letters. A listener without a
+   * name receives the messages of every dispatcher that no listener names.
    */
   readonly name?: string | undefined;
   /**
@@ -43,7 +43,10 @@ export interface MessageListenerOptions {
   readonly dto?: Type<object> | undefined;
   /** With `dto`: strips fields that the class does not declare. A nestjs-zod class ignores it. Default false. */
   readonly whitelist?: boolean | undefined;
-  /** Passes the exact bytes as a `Buffer`, because JSON.parse loses digits of large numbers. Not with `dto`. */
+  /**
+   * Passes the exact bytes as a `Buffer`, because JSON.parse loses digits of large numbers. Not with `dto`. Default
+   * false.
+   */
   readonly raw?: boolean | undefined;
   /**
    * Applies each message once: the listener runs in the transaction that records the message, and receives it in its
@@ -52,11 +55,15 @@ export interface MessageListenerOptions {
   readonly inbox?: string | ListenerInboxOptions | undefined;
   /**
    * Runs the listener in every process that has it, as for a cache. It gets the messages that are stored after its
-   * process has started, in each topic's order, with no retry or dead letter. It needs `LocalModule`. Not with `name`
-   * or `inbox`. Default false.
+   * process has started, in each topic's order, with no retry or dead letter. It needs `MmmqModule` or `LocalModule`.
+   * Not with `name` or `inbox`. Default false.
    */
   readonly broadcast?: boolean | undefined;
-  /** With a contract: the topics to take its events from. By default they are taken from any topic. */
+  /**
+   * With a contract: the topics to take its events from. Without it, `ConsumerModule` takes them from any topic.
+   * `MmmqModule` and `LocalModule` take them from the topics that `ContractsModule` binds to the contract's
+   * destination, or else from the topic with the destination's name.
+   */
   readonly topics?: ListenerPatterns | undefined;
 }
 

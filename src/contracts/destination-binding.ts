@@ -5,7 +5,9 @@ import type { Compaction } from './contract.js';
  * events, and the others serve events that are still pending.
  */
 export interface DestinationBinding {
+  /** The destination's name in the contracts. */
   readonly logicalDestinationId: string;
+  /** The name of this binding, which is stored with each event. */
   readonly bindingRevision: string;
   /** The physical topic. */
   readonly topic: string;

@@ -26,8 +26,8 @@ export interface ContractLimits {
 export interface DeploymentOptions {
   /** Required to encode events. An application that only reads needs none. */
   readonly bindings?: readonly DestinationBindingOptions[] | undefined;
-  /** `DISABLED` by default. */
+  /** Whether events can belong to a tenant. `DISABLED` by default. */
   readonly tenancy?: 'ACTIVE' | 'DISABLED' | undefined;
-  /** By contract id. */
+  /** Stricter limits by contract id: `maximumPayloadBytes`, `maximumEnvelopeBytes` and `sameEventRequeueHorizonMs`. */
   readonly limits?: Readonly<Record<string, ContractLimits>> | undefined;
 }

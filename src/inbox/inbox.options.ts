@@ -30,7 +30,7 @@ export interface InboxOptions {
   readonly purgeIntervalMs?: number | undefined;
   /** PostgreSQL ends a listener's transaction that sends no statement for this long. 100 ms to 1 hour, default 30 s. */
   readonly idleTimeoutMs?: number | undefined;
-  /** The `prom-client` registry for the inbox metrics. */
+  /** The `prom-client` registry for the inbox metrics, as `{ registry }`. */
   readonly metrics?: { readonly registry: MetricsRegistry } | undefined;
 }
 

@@ -8,6 +8,7 @@ import type { KafkaConnectionOptions } from '../kafka/settings/index.js';
 
 /** Options of `KafkaConsumerModule.forRoot`. Numbers are integers. Names ending in `Ms` are milliseconds. */
 export interface KafkaConsumerOptions extends KafkaConnectionOptions, ListenerErrorOptions {
+  /** The topics to read. */
   readonly subscriptions: readonly KafkaSubscription[];
   /**
    * Maximum listener calls at a time, over all partitions: 1 to 10,000; 8 by default. With several subscriptions or
@@ -33,11 +34,11 @@ export interface KafkaConsumerOptions extends KafkaConnectionOptions, ListenerEr
   readonly checkIntervalMs?: number | undefined;
   /** A batch that decompresses to more is dead-lettered: 1024 to 1 GiB; 64 MiB by default. */
   readonly maxBatchBytes?: number | undefined;
-  /** Stores holds. By default it is the store of `InboxModule`, if the application has that module. */
+  /** Stores holds. By default the store of `InboxModule`, if the application has that module. */
   readonly holds?: HoldStore | undefined;
   /** `prom-client` registry for metrics. No metrics by default. */
   readonly metrics?: { readonly registry: MetricsRegistry } | undefined;
-  /** Nest's logger by default. */
+  /** Receives the consumer's log. Nest's logger by default. */
   readonly logger?: LoggerService | undefined;
 }
 
@@ -48,6 +49,7 @@ export interface KafkaSubscription {
    * form of a dispatcher name. Do not change it while it has holds or retry records.
    */
   readonly id: string;
+  /** The Kafka topic to read. */
   readonly topic: string;
   /**
    * `REGISTRY` decodes other producers' Avro, Protobuf and JSON Schema records with the option `registry`.
@@ -62,11 +64,11 @@ export interface KafkaSubscription {
    */
   readonly startAt?: 'EARLIEST' | 'LATEST' | 'COMMITTED' | undefined;
   /**
-   * After a dead letter, `REORDER_TOLERANT` (the default) continues with the next record. `STRICT` holds the partition
-   * until an operator decides, and needs a hold store.
+   * After a dead letter, `REORDER_TOLERANT` continues with the next record. `STRICT` holds the partition until an
+   * operator decides, and needs a hold store. `REORDER_TOLERANT` by default.
    */
   readonly ordering?: 'REORDER_TOLERANT' | 'STRICT' | undefined;
-  /** `<topic>.<id>.dlt` by default. Subscriptions may share one. */
+  /** The topic for dead letters. `<topic>.<id>.dlt` by default. Subscriptions may share one. */
   readonly deadLetterTopic?: string | undefined;
   /**
    * `SANITIZED` omits the key, the value, the error's message and all headers but the ids. Such a dead letter cannot be
@@ -107,15 +109,16 @@ export interface KafkaSubscription {
   readonly headers?: readonly string[] | undefined;
   /**
    * Whether a record with the header `mmmq-topic` is a message from the bridge, with that topic's listener and the
-   * message's id. By default it is, unless it has its own id header and either no key or a listener that names the
-   * Kafka topic without a wildcard. Set it to false for a topic whose producer copies the headers of bridged records.
+   * message's id. Without this option it is, unless it has its own id header and either no key or a listener that names
+   * the Kafka topic without a wildcard. Set it to false for a topic whose producer copies the headers of bridged
+   * records.
    */
   readonly bridged?: boolean | undefined;
   /** The header with the id of a plain record. `id` by default. */
   readonly idHeader?: string | undefined;
   /**
-   * The id of a record that has none. `POSITION`, the default, is used again after a truncation of the partition.
-   * `POSITION_AND_TIME` adds the record's timestamp. A change gives records that were delivered before a new id.
+   * The id of a record that has none. `POSITION` is used again after a truncation of the partition. `POSITION_AND_TIME`
+   * adds the record's timestamp. A change gives records that were delivered before a new id. `POSITION` by default.
    */
   readonly defaultId?: 'POSITION' | 'POSITION_AND_TIME' | undefined;
   readonly retry?: KafkaRetryOptions | undefined;
@@ -176,6 +179,7 @@ export interface KafkaRetryOptions {
 }
 
 export interface KafkaRetryTopic {
+  /** The Kafka topic in which the record waits. */
   readonly topic: string;
   /** How long a record waits in the topic: 0 to 86,400,000. */
   readonly delayMs: number;

@@ -30,7 +30,7 @@ export interface KafkaActiveOptions extends KafkaOptions {
   readonly metrics?: { readonly registry: MetricsRegistry } | undefined;
   /** Maximum concurrent best-effort publishes: 1 to 10,000; 64 by default. */
   readonly bestEffortMaximumInFlight?: number | undefined;
-  /** Nest's logger by default. */
+  /** Receives the publisher's log. Nest's logger by default. */
   readonly logger?: LoggerService | undefined;
 }
 

@@ -22,11 +22,16 @@ export interface LocalDeliveryOptions extends ConcurrencyOptions, ExpiryOptions 
   readonly maxAttempts?: number | undefined;
   /** How often in a row a message may kill the process before it becomes a dead letter. Default 5. */
   readonly maxCrashes?: number | undefined;
-  /** Delay between attempts. By default 1,000 ms, doubling up to 60,000 ms. */
+  /** Delay between attempts, as `{ initialMs, maxMs }`. By default 1,000 ms, doubling up to 60,000 ms. */
   readonly backoff?: Partial<Backoff> | undefined;
-  /** Commits several messages at once. The listener is still called once per message. Default: one at a time. */
+  /**
+   * Commits several messages at once, as with `{ maxMessages: 100 }`. The listener is still called once per message.
+   * Default: one at a time.
+   */
   readonly batch?: { readonly maxMessages: number; readonly maxBytes?: number | undefined } | undefined;
-  /** Where a new name starts in existing topics: `first` (the default), `end`, or an RFC 3339 time with an offset. */
+  /**
+   * Where a new name starts in existing topics: `first`, `end`, or an RFC 3339 time with an offset. Default `first`.
+   */
   readonly start?: string | undefined;
 }
 
@@ -44,7 +49,7 @@ export interface LocalConsumerOptions extends ListenerErrorOptions {
 
 /** The options of `ProducerModule` that apply in process. */
 export interface LocalProducerOptions {
-  /** Timeout of one attempt. Default 10,000 ms. */
+  /** Timeout of one attempt to store a message. Default 10,000 ms. */
   readonly timeoutMs?: number | undefined;
   /** Timeout of a produce call, including all attempts and waits. Default 30,000 ms. */
   readonly deadlineMs?: number | undefined;
@@ -58,7 +63,8 @@ export interface LocalProducerOptions {
 export interface LocalOptions extends BrokerOptions {
   /**
    * False makes a process that only publishes, such as a script or a web server. It leaves listeners, schedules,
-   * delayed messages and retention to the other processes. Only its broadcast listeners run. Default true.
+   * delayed messages and retention to the other processes. Its broadcast listeners and job workers still run. Default
+   * true.
    */
   readonly listen?: boolean | undefined;
   /**

@@ -16,7 +16,7 @@ const CONSUMER_OPTIONS = CONSUMER_OPTION_NAMES.filter((name) => name !== 'global
 export interface MmmqServerOptions extends Omit<ConsumerOptions, 'globalEnhancers'> {
   /** The address to listen on. Default `127.0.0.1`. In a container, use `0.0.0.0`. */
   readonly host?: string | undefined;
-  /** Default 8081. 0 picks a free port. `server.unwrap()` returns the `http.Server`. */
+  /** The port to listen on. Default `8081`. 0 picks a free port. `server.unwrap()` returns the `http.Server`. */
   readonly port?: number | undefined;
   /** `POST <path>` receives one message and `POST <path>/batch` several. Default `/messages`. */
   readonly path?: string | undefined;

@@ -8,14 +8,17 @@ export interface ProduceOptions extends MessageDetails, TraceHeaders {
   readonly id?: string | undefined;
   /** Ordering key: 1 to 256 bytes. */
   readonly key?: string | undefined;
-  /** At most 64 strings, 4 KiB in total, with names of `a-z 0-9 -`. */
+  /** Headers that the listeners get with the message: at most 64 strings, 4 KiB in total, with names of `a-z 0-9 -`. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** W3C trace context, passed on unchanged. Defaults to the active OpenTelemetry context. */
   readonly traceparent?: string | undefined;
+  /** The W3C `tracestate` that goes with `traceparent`. */
   readonly tracestate?: string | undefined;
   /** Cancels the call. A queued message is not sent. A message in flight may still be stored. */
   readonly signal?: AbortSignal | undefined;
-  /** Maximum number of attempts. By default only the deadline limits them. With a spool there is always one. */
+  /**
+   * Maximum attempts to publish the message, within the deadline. With a spool there is always one. Default: no limit.
+   */
   readonly maxAttempts?: number | undefined;
   /** Called each time the message is sent. From the first call on, it may be stored. */
   readonly onSent?: (() => void) | undefined;

@@ -17,7 +17,7 @@ import { producerSettings } from './producer.settings.js';
 
 /** Options of `ProducerModule.forRoot`. */
 export interface ProducerModuleOptions extends ProducerOptions {
-  /** Makes the producer injectable everywhere without importing the module. Default false, as in `HttpModule`. */
+  /** Makes the producer injectable everywhere without importing the module. Default false. */
   readonly global?: boolean | undefined;
 }
 

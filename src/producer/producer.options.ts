@@ -20,8 +20,8 @@ export interface ProducerOptions {
   /** Timeout of a produce call, including all attempts and waits. 1 to 3,600,000 ms, default 30,000. */
   readonly deadlineMs?: number | undefined;
   /**
-   * Delay between attempts. By default 100 ms, doubling up to 5,000 ms, plus 0 to 10% jitter. Each is 1 to 3,600,000
-   * ms.
+   * Delay between attempts, as `{ initialMs, maxMs }`. Each is 1 to 3,600,000 ms. By default 100 ms, doubling up to
+   * 5,000 ms, plus 0 to 10% jitter.
    */
   readonly backoff?: Partial<Backoff> | undefined;
   /**
@@ -46,7 +46,7 @@ export interface ProducerOptions {
   readonly ca?: string | Buffer | undefined;
   /** Sent with every request. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
-  /** HTTP basic authentication. */
+  /** HTTP basic authentication, as `{ username, password }`. */
   readonly auth?: ProducerAuth | undefined;
   /**
    * A dispatcher of undici 6 or later, such as `new Agent({ connect: { ca, cert, key } })` for mutual TLS, or `new
@@ -86,9 +86,9 @@ export interface ProducerCaller {
 export type LossyContent = 'warn' | 'refuse';
 
 export interface ProducerBatch {
-  /** 1 to 10,000, default 1000. */
+  /** Maximum messages: 1 to 10,000, default 1000. */
   readonly maxMessages: number;
-  /** 1 byte to 16 MiB, default 1 MiB. A larger message is sent alone. */
+  /** Maximum size: 1 byte to 16 MiB, default 1 MiB. A larger message is sent alone. */
   readonly maxBytes: number;
 }
 
@@ -99,17 +99,20 @@ export interface ProducerAuth {
 
 /** A spool consists of disk queue files and `<name>.dead.ndjson` for permanently rejected messages. */
 export interface SpoolOptions {
-  /** Created if missing. This process locks it. */
+  /** The spool's directory, which is created if missing. This process locks it. */
   readonly dir: string;
   /** File name prefix, as for a disk queue. Default `producer`. */
   readonly name?: string | undefined;
-  /** 1 to 1,000,000,000 (the default). Beyond it, a message fails as it would without a spool. */
+  /**
+   * Maximum spooled messages: 1 to 1,000,000,000, default 1,000,000,000. Beyond it, a message fails as it would without
+   * a spool.
+   */
   readonly maxMessages?: number | undefined;
   /**
    * Guarantees that only one process ever uses the directory, even during a deploy. A mount whose lock does not reach
    * other machines, such as Cloud Storage FUSE or NFS with `nolock`, is then accepted. Default false.
    */
   readonly singleProcess?: boolean | undefined;
-  /** Replaces the file system, for tests. */
+  /** The file system, for tests. Defaults to the real one. */
   readonly fileSystem?: FileSystem | undefined;
 }

@@ -24,7 +24,7 @@ export interface MemoryStorageOptions {
   readonly clock?: TestingClock | undefined;
   /**
    * Makes backoffs and the delays of `RetryLater` follow `clock`, with no jitter. {@link advanceClock} then runs the
-   * retries on its way, and {@link untilDelivered} jumps to each retry. Default false: they take real time.
+   * retries on its way, and {@link untilDelivered} jumps to each retry. Without it, they take real time. Default false.
    */
   readonly backoffOnClock?: boolean | undefined;
 }

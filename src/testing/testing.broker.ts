@@ -33,7 +33,7 @@ import { TestingTopicQueueService } from './testing.topic-queue.service.js';
 import { advanceInSteps, TimedMessages } from './timed-messages.js';
 
 export interface TestingBrokerOptions {
-  /** Default: a clock that starts at the real time. */
+  /** The broker's clock. Default: a clock that starts at the real time. */
   readonly clock?: TestingClock | undefined;
   /** As in `BrokerModule.forRoot`. */
   readonly schedules?: readonly ScheduleDefinition[] | undefined;

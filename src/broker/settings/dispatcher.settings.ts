@@ -29,8 +29,12 @@ export class DispatcherBatchSettings implements DispatcherBatch {
 
 /** A limit on the messages that a dispatcher sends: at most `burst + t × perSecond` in any t seconds. */
 export interface DispatcherRate {
+  /** Messages per second, from 0.001 to 1,000,000. */
   readonly perSecond: number;
-  /** Default 1. With batches it must be at least their `maxMessages`. */
+  /**
+   * Messages that may be sent without a wait after an idle period. With batches it must be at least their
+   * `maxMessages`. Default 1.
+   */
   readonly burst: number;
 }
 
@@ -49,7 +53,7 @@ export class FilterSettings {
 
 /** The jobs that a dispatcher with the target `queue:<name>` adds. */
 export class JobSettings {
-  /** Name of the jobs of a queue target; by default the topic. */
+  /** Name of the jobs of a queue target. Default: the topic. */
   @OptionalChecked('mmmq.dispatchers[].job.name')
   readonly name?: string | undefined;
 
@@ -77,7 +81,7 @@ export class JobSettings {
   @Checked('mmmq.dispatchers[].job.keep-completed')
   readonly keepCompleted: number = SETTINGS['mmmq.dispatchers[].job.keep-completed'].default;
 
-  /** Failed jobs that the queue keeps; by default all. */
+  /** Failed jobs that the queue keeps. Default: all. */
   @OptionalChecked('mmmq.dispatchers[].job.keep-failed')
   readonly keepFailed?: number | undefined;
 
@@ -91,11 +95,14 @@ export class JobSettings {
 }
 
 export class DispatcherSettings {
-  /** In topic syntax, at most 100 characters, not starting with `dlq.`, and unique ignoring case. */
+  /**
+   * Names the dispatcher and its checkpoints. In topic syntax, at most 100 characters, not starting with `dlq.`, and
+   * unique ignoring case.
+   */
   @Checked('mmmq.dispatchers[].name')
   readonly name!: string;
 
-  /** The consumer's URL, with an optional path: `http://localhost:8081`. Undefined if `url` or `target` is set. */
+  /** The consumer's URL, with an optional path: `http://localhost:8081`. It receives `POST /messages`. */
   @OptionalChecked('mmmq.dispatchers[].host')
   readonly host?: string | undefined;
 
@@ -103,7 +110,7 @@ export class DispatcherSettings {
   @OptionalChecked('mmmq.dispatchers[].url')
   readonly url?: string | undefined;
 
-  /** `kafka:<destination>` or `queue:<name>`. Undefined if `host` is set. */
+  /** `kafka:<destination>` or `queue:<name>`, instead of a `host`. */
   @OptionalChecked('mmmq.dispatchers[].target')
   readonly target?: string | undefined;
 
@@ -111,11 +118,11 @@ export class DispatcherSettings {
   @Checked('mmmq.dispatchers[].patterns')
   readonly patterns!: readonly string[];
 
-  /** Where a new dispatcher starts in existing topics: `first` (the default), `end` or an RFC 3339 time. */
+  /** Where a new dispatcher starts in existing topics: `first`, `end` or an RFC 3339 time. Default `first`. */
   @Checked('mmmq.dispatchers[].start')
   readonly start: string = SETTINGS['mmmq.dispatchers[].start'].default;
 
-  /** What is delivered in order: each topic (the default), the messages of each key in a topic, or nothing. */
+  /** What is delivered in order: each topic, the messages of each key in a topic, or nothing. Default `topic`. */
   @OptionalChecked('mmmq.dispatchers[].order')
   readonly order?: 'topic' | 'key' | 'none' | undefined;
 
@@ -123,7 +130,10 @@ export class DispatcherSettings {
   @OptionalChecked('mmmq.dispatchers[].concurrency')
   readonly concurrency?: number | undefined;
 
-  /** Maximum unfinished keys per topic. When so many are stuck, the topic stalls. Default 1024. */
+  /**
+   * Maximum keys in progress per topic, unless the order is `topic`. A key that waits for a retry frees its place.
+   * Default 1024.
+   */
   @OptionalChecked('mmmq.dispatchers[].window')
   readonly window?: number | undefined;
 
@@ -178,7 +188,7 @@ export class DispatcherSettings {
   @OptionalChecked('mmmq.dispatchers[].webhook-id')
   readonly webhookId?: 'position' | 'digest' | undefined;
 
-  /** The name of a secret with the PEM certificates to trust, instead of the default authorities. */
+  /** The name of a secret with the PEM certificates to trust, instead of Node's built-in CAs. */
   @OptionalChecked('mmmq.dispatchers[].ca-secret')
   readonly caSecret?: string | undefined;
 
@@ -186,7 +196,10 @@ export class DispatcherSettings {
   @OptionalChecked('mmmq.dispatchers[].proxy')
   readonly proxy?: boolean | undefined;
 
-  /** Only messages that have one of the listed values in each listed header are sent. */
+  /**
+   * With `{ headers: { region: ['eu'] } }`, only messages that have one of the listed values in each listed header are
+   * sent.
+   */
   @OptionalGroup(FilterSettings)
   readonly filter?: { readonly headers: Readonly<Record<string, readonly string[]>> } | undefined;
 

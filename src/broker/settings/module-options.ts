@@ -43,6 +43,10 @@ export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention' | 'post
   readonly kafka?: object | undefined;
   readonly retention?:
     | (DeepPartial<Omit<RetentionSettings, 'policies'>> & {
+        /**
+         * The first policy that matches a topic applies, and needs `maxAgeMs`, `maxBytes` or `delivered: true`. By
+         * default, every message is kept.
+         */
         readonly policies?: readonly RetentionPolicyDefinition[] | undefined;
       })
     | undefined;
@@ -93,6 +97,7 @@ export type ExpiryOptions = Pick<DispatcherSettings, 'ttlMs' | 'expired'>;
 export interface OperationsOptions {
   readonly admin?: { readonly [K in keyof AdminSettings]?: AdminSettings[K] | undefined } | undefined;
   readonly auth?: { readonly [K in keyof AuthSettings]?: AuthSettings[K] | undefined } | undefined;
+  /** With `{ topics: ['order.*'] }`, the matching topics get their own label in the metrics. */
   readonly metrics?: { readonly topics?: readonly string[] | undefined } | undefined;
 }
 

@@ -37,6 +37,7 @@ export class AdminSettings {
 
 /** A limit on published messages. */
 export class RateSettings {
+  /** Messages per second that may be published. Further ones are rejected with 429. */
   @Checked('mmmq.auth.tokens[].rate.per-second')
   readonly perSecond!: number;
 
@@ -50,11 +51,11 @@ export class TokenSettings {
   @Checked('mmmq.auth.tokens[].name')
   readonly name!: string;
 
-  /** The SHA-256 hash of the token, in hexadecimal. */
+  /** The SHA-256 hash of the token in hexadecimal, as `mmmq token create` prints it. */
   @Checked('mmmq.auth.tokens[].sha256')
   readonly sha256!: string;
 
-  /** `publish:<pattern>`, `queue:<pattern>`, `read`, `operate` or `admin`. */
+  /** What the token may do: `publish:<pattern>`, `queue:<pattern>`, `read`, `operate` or `admin`. */
   @Checked('mmmq.auth.tokens[].scopes')
   readonly scopes!: readonly string[];
 
@@ -63,11 +64,11 @@ export class TokenSettings {
 }
 
 export class JwtSettings {
-  /** A file with the issuer's JSON Web Key Set. Undefined if `jwksUrl` is set. */
+  /** A file with the issuer's JSON Web Key Set. Give either this or `jwksUrl`. */
   @OptionalChecked('mmmq.auth.jwt.jwks-file')
   readonly jwksFile?: string | undefined;
 
-  /** The URL of the issuer's JSON Web Key Set. Undefined if `jwksFile` is set. */
+  /** The URL of the issuer's JSON Web Key Set. Give either this or `jwksFile`. */
   @OptionalChecked('mmmq.auth.jwt.jwks-url')
   readonly jwksUrl?: string | undefined;
 
@@ -91,16 +92,18 @@ export class JwtSettings {
   @OptionalChecked('mmmq.auth.jwt.scope-prefix')
   readonly scopePrefix?: string | undefined;
 
-  /** Applies to each subject separately. */
+  /** Limits the publishes of each subject separately. */
   @OptionalGroup(RateSettings)
   readonly rate?: RateSettings | undefined;
 }
 
 /** Authentication is on if there is a token or `jwt`. */
 export class AuthSettings {
+  /** The bearer tokens that are accepted. */
   @Groups(TokenSettings)
   readonly tokens: readonly TokenSettings[] = [];
 
+  /** Accepts the JSON Web Tokens of an identity provider. */
   @OptionalGroup(JwtSettings)
   readonly jwt?: JwtSettings | undefined;
 }

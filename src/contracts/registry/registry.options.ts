@@ -5,8 +5,8 @@ export interface SchemaRegistryOptions {
   /** The base URL, without credentials: `https://schemas.example.com`. Redirects are not followed. */
   readonly url: string;
   /**
-   * Sent with each request. A function is called each time, so it can return a rotated secret. They need an `https`
-   * URL, unless the host is a loopback address.
+   * `{ username, password }` or `{ token }`, sent with each request. A function is called each time, so it can return a
+   * rotated secret. They need an `https` URL, unless the host is a loopback address.
    */
   readonly credentials?: RegistryCredentials | (() => RegistryCredentials | Promise<RegistryCredentials>) | undefined;
   /**

@@ -32,7 +32,9 @@ export interface KafkaCertificateOptions {
 
 /** Credentials for SCRAM and PLAIN. */
 export interface KafkaCredentialsOptions extends KafkaCertificateOptions {
+  /** The SASL user name, or an API key. */
   readonly username: SecretReference;
+  /** The SASL password, or the API key's secret. */
   readonly password: SecretReference;
 }
 
@@ -48,7 +50,9 @@ export interface KafkaOAuthCredentialsOptions extends KafkaTlsCredentialsOptions
   readonly token?: SecretReference | KafkaTokenProvider | undefined;
   /** The `https` URL that issues tokens for the client credentials grant. On localhost, it may be `http`. */
   readonly tokenEndpoint?: string | undefined;
+  /** The client's id at `tokenEndpoint`. */
   readonly clientId?: SecretReference | undefined;
+  /** The client's secret at `tokenEndpoint`. */
   readonly clientSecret?: SecretReference | undefined;
   /** Scopes to request, separated by spaces. */
   readonly scope?: string | undefined;
@@ -60,7 +64,10 @@ export interface KafkaOAuthCredentialsOptions extends KafkaTlsCredentialsOptions
 
 /** Numbers are integers. Names ending in `Ms` are milliseconds. */
 export interface KafkaProducerOptions {
-  /** `none` by default. `zstd` needs Node.js 22.15. All size limits apply before compression. */
+  /**
+   * The compression of batches. `none` by default. `zstd` needs Node.js 22.15. All size limits apply before
+   * compression.
+   */
   readonly compression?: 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd' | undefined;
   /** Maximum wait for admission: 0 to 60,000; 1000 by default. */
   readonly admissionTimeoutMs?: number | undefined;
@@ -72,8 +79,8 @@ export interface KafkaProducerOptions {
    */
   readonly deliveryTimeoutMs?: number | undefined;
   /**
-   * Timeout for one response: 50 to 300,000; 32,000 by default, which exceeds the broker's `replica.lag.time.max.ms`.
-   * Keep it above that and the longest throttle.
+   * Timeout for one response: 50 to 300,000; 32,000 by default. Keep it above the broker's `replica.lag.time.max.ms`
+   * and the longest throttle.
    */
   readonly requestTimeoutMs?: number | undefined;
   /**
@@ -98,8 +105,8 @@ export interface KafkaProducerOptions {
   /** Maximum concurrent publishes: 1 to 10,000; 256 by default. */
   readonly maximumAdmitted?: number | undefined;
   /**
-   * Maximum publish duration. Default and minimum: admissionTimeoutMs + maxBlockMs + deliveryTimeoutMs + 2000. The
-   * relay's claim lease must be longer.
+   * Maximum publish duration, which cannot be below its default. Default: admissionTimeoutMs + maxBlockMs +
+   * deliveryTimeoutMs + 2000. The relay's claim lease must be longer.
    */
   readonly attemptBudgetMs?: number | undefined;
   /** How long shutdown or credential rotation waits for in-flight records: 0 to 600,000; 10,000 by default. */
@@ -126,7 +133,10 @@ export interface KafkaDestination extends DestinationBinding {
    * contract must have `compaction` too, with minimums that are no higher.
    */
   readonly compaction?: DestinationBinding['compaction'];
-  /** Encoded size of key, value and headers: up to 64 MiB. Default and minimum: maximumEnvelopeBytes + 4096. */
+  /**
+   * Encoded size of key, value and headers: up to 64 MiB, and not below its default. Default: maximumEnvelopeBytes +
+   * 4096.
+   */
   readonly maximumRecordBytes?: number | undefined;
   /** If false, a missing or mismatched topic rejects only this destination's events. True by default. */
   readonly required?: boolean | undefined;
@@ -168,6 +178,7 @@ export interface KafkaOptions {
   readonly bootstrapServers: readonly string[];
   /** Identifies this client in quotas and broker logs. `mmmq` by default. */
   readonly clientId?: string | undefined;
+  /** How the client encrypts and authenticates, such as `kafka-sasl-ssl-scram-sha-512-v1`. */
   readonly securityProfile: SecurityProfile;
   /**
    * What the security profile needs. Rejected with plaintext. A secret is a reference, `env:NAME` or `file:/path`, and
@@ -177,11 +188,11 @@ export interface KafkaOptions {
     KafkaCredentialsOptions | KafkaOAuthCredentialsOptions | KafkaTlsCredentialsOptions | undefined;
   /** Allows plaintext to remote hosts on a trusted network. False by default; ignored with NODE_ENV=production. */
   readonly allowPlaintext?: boolean | undefined;
-  /** The only profile, and the default: `acks=all` with idempotence. */
+  /** The only profile is `acks=all` with idempotence. Default `acknowledged-idempotent-v1`. */
   readonly producerProfile?: typeof PRODUCER_PROFILE | undefined;
   /**
-   * Timeout for TCP, TLS and SASL together: 1 to 60,000; 5000 by default; at most maxBlockMs. Version negotiation gets
-   * as long again.
+   * Timeout for TCP, TLS and SASL together: 1 to 60,000; 5000 by default; at most `producer.maxBlockMs`. Version
+   * negotiation gets as long again.
    */
   readonly connectTimeoutMs?: number | undefined;
   readonly producer?: KafkaProducerOptions | undefined;
@@ -190,7 +201,7 @@ export interface KafkaOptions {
   readonly attestation?: AttestationOptions | undefined;
   /**
    * Evidence of broker-level settings. If given, nothing is published unless it is valid. `UNVERIFIED` trusts the
-   * settings; it must be explicit with NODE_ENV=production and is the default elsewhere.
+   * settings. With NODE_ENV=production, this option is required. Default: `UNVERIFIED` outside production.
    */
   readonly provisioning?: ProvisioningOptions | typeof UNVERIFIED | undefined;
   /** Time between secret reads: 1000 ms to 1 day; 60,000 by default. */

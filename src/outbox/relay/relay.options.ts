@@ -33,8 +33,8 @@ export interface RelayOptions {
    */
   readonly maximumAutomaticPublicationAgeMs?: number | undefined;
   /**
-   * Delay between attempts. By default it starts at 1000 ms and doubles up to 300,000 ms, plus up to 20% jitter. The
-   * delays are 1 ms to 1 day, and `jitter` is 0 to 1.
+   * Delay between attempts, as `{ initialMs, maxMs, jitter }`. The delays are 1 ms to 1 day, and `jitter` is 0 to 1. By
+   * default 1000 ms, doubling up to 300,000 ms, plus up to 20% jitter.
    */
   readonly backoff?: Partial<RetryBackoff> | undefined;
   /** Backoff overrides per failure class, such as `{ THROTTLED: { initialMs: 5000 } }`; none by default. */

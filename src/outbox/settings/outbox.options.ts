@@ -26,8 +26,8 @@ export interface OutboxDatabaseOptions {
   /** Returns the current password. Each new connection calls it. */
   readonly password?: DatabasePassword | undefined;
   /**
-   * 1 to 63 bytes, without quotes or control characters; `mmmq_outbox` by default. Create it beforehand if the role
-   * cannot create schemas.
+   * The schema of the outbox tables: 1 to 63 bytes, without quotes or control characters; `mmmq_outbox` by default.
+   * Create it beforehand if the role cannot create schemas.
    */
   readonly schema?: string | undefined;
   /**
@@ -35,11 +35,11 @@ export interface OutboxDatabaseOptions {
    * `relay.workers` + 5.
    */
   readonly maxConnections?: number | undefined;
-  /** 1 to 600,000 ms; 5000 by default. */
+  /** The timeout for getting a connection: 1 to 600,000 ms; 5000 by default. */
   readonly connectTimeoutMs?: number | undefined;
-  /** 1 to 600,000 ms; 2000 by default. Must be below `statementTimeoutMs`. */
+  /** PostgreSQL's `lock_timeout`: 1 to 600,000 ms; 2000 by default. Must be below `statementTimeoutMs`. */
   readonly lockTimeoutMs?: number | undefined;
-  /** 1 to 600,000 ms; 10000 by default. Must be below `queryTimeoutMs`. */
+  /** PostgreSQL's `statement_timeout`: 1 to 600,000 ms; 10000 by default. Must be below `queryTimeoutMs`. */
   readonly statementTimeoutMs?: number | undefined;
   /** The client-side timeout of a query: 1 to 600,000 ms; 12000 by default. */
   readonly queryTimeoutMs?: number | undefined;
@@ -54,8 +54,9 @@ export interface OutboxDatabaseOptions {
 
 /** Options of the operator HTTP routes. */
 export interface OperatorOptions {
+  /** Decides who may call the operator routes. */
   readonly authorizer: OperatorAuthorizer;
-  /** Per operator: 1 to 6000; 60 by default. */
+  /** The limit for each operator: 1 to 6000; 60 by default. */
   readonly maxRequestsPerMinute?: number | undefined;
 }
 
@@ -73,8 +74,9 @@ export interface RetentionOptions {
   readonly replayHorizonMs?: number | undefined;
   /** Time between runs, in milliseconds: 1 second to 1 day; 60,000 by default. */
   readonly intervalMs?: number | undefined;
-  /** Event and contract ids that are never deleted. */
+  /** The ids of events that are never deleted. */
   readonly heldEventIds?: readonly string[] | undefined;
+  /** The ids of contracts whose events are never deleted. */
   readonly heldContractIds?: readonly string[] | undefined;
 }
 
@@ -106,8 +108,9 @@ export interface CdcOptions {
 /** Options of `OutboxModule.forRoot`. */
 export interface OutboxModuleOptions {
   /**
-   * With `DISABLED`, the module opens no connection, starts no timer and registers no route. Health is up, and `append`
-   * fails. Startup fails if the application emits a contract; register it under `reads` instead.
+   * `ACTIVE` or `DISABLED`. With `DISABLED`, the module opens no connection, starts no timer and registers no route.
+   * Health is up, and `append` fails. Startup fails if the application emits a contract; register it under `reads`
+   * instead.
    */
   readonly activation: Activation;
   /** Required if the outbox is active. */
@@ -134,6 +137,6 @@ export interface OutboxModuleOptions {
   readonly currentTransaction?: CurrentTransaction | undefined;
   /** Maximum number of in-flight best-effort publishes: 1 to 10,000; 64 by default. */
   readonly bestEffortMaximumInFlight?: number | undefined;
-  /** The `prom-client` registry for the outbox metrics. */
+  /** The `prom-client` registry for the outbox metrics, as `{ registry }`. */
   readonly metrics?: { readonly registry: MetricsRegistry } | undefined;
 }
