@@ -62,8 +62,11 @@ describe('a lock on the table messages', () => {
 });
 
 describe('a node that is cut off before a COMMIT', () => {
-  /** A proxy that drops the first request with the marker from its COMMIT on, and keeps the server's socket open. */
-  async function cutting(marker: string): Promise<{ url: string; cut: Socket[]; arm(): void }> {
+  /** A prepared statement's request has its values, but not its text. */
+  const CUT_VALUE = 'cut-off';
+
+  /** A proxy that drops the first request with that value from its COMMIT on, and keeps the server's socket open. */
+  async function cutting(): Promise<{ url: string; cut: Socket[]; arm(): void }> {
     const address = new URL(url);
     const [port, host] = [Number(address.port), address.hostname];
     const cut: Socket[] = [];
@@ -74,10 +77,11 @@ describe('a node that is cut off before a COMMIT', () => {
       far.pipe(near);
       near.on('close', () => cut.includes(far) || far.destroy());
       near.on('data', (chunk) => {
-        if (!isArmed || !chunk.includes(marker)) return void far.write(chunk);
+        if (!isArmed || !chunk.includes(CUT_VALUE)) return void far.write(chunk);
         isArmed = false;
         cut.push(far);
-        far.write(chunk.subarray(0, chunk.lastIndexOf('COMMIT')));
+        // Once the COMMIT is prepared, it is the last statement that the request names.
+        far.write(chunk.subarray(0, chunk.lastIndexOf(chunk.includes('COMMIT') ? 'COMMIT' : 'mmmq_')));
         near.destroy();
       });
     });
@@ -91,10 +95,10 @@ describe('a node that is cut off before a COMMIT', () => {
   }
 
   it.each<[string, (engine: PostgresEngine) => Promise<unknown>]>([
-    ['create_topic(', (engine) => engine.create('new')],
-    ['append(', async (engine) => (await engine.create('t')).append(A)],
+    ['create_topic(', (engine) => engine.create(CUT_VALUE)],
+    ['append(', async (engine) => (await engine.create('t')).append([Buffer.from(CUT_VALUE)])],
   ])('of %s…) does not block the others', async (marker, write) => {
-    const through = await cutting(marker);
+    const through = await cutting();
     const logged: string[] = [];
     const [victim, other] = [await node({ url: through.url }, logged), await node({}, logged)];
     await victim.create('t');

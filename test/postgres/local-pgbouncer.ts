@@ -3,6 +3,7 @@ import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
+import { Client } from 'pg';
 import { findPort } from '../kafka-cluster/node-ports.js';
 import { Watchdog } from '../kafka-cluster/watchdog.js';
 import { serverOwner } from './local-postgres.js';
@@ -39,6 +40,7 @@ export class LocalPgBouncer {
         'unix_socket_dir =',
         'auth_type = scram-sha-256',
         'auth_file = users.txt',
+        `admin_users = ${decodeURIComponent(url.username)}`,
         `pool_mode = ${mode}`,
         `default_pool_size = ${poolSize}`,
         // Consecutive transactions of a client get different server connections.
@@ -56,6 +58,17 @@ export class LocalPgBouncer {
     } catch (error) {
       await watchdog.close();
       throw error;
+    }
+  }
+
+  /** Also applies to the connections that are open. */
+  async setMode(mode: PoolMode): Promise<void> {
+    const admin = new Client({ connectionString: new URL('/pgbouncer', this.url).href });
+    await admin.connect();
+    try {
+      await admin.query(`SET pool_mode = '${mode}'`);
+    } finally {
+      await admin.end();
     }
   }
 

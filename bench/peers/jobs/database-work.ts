@@ -12,9 +12,15 @@ export async function walBytesOf(url: string): Promise<number> {
 /** Reports each step that mmmq sends from this process. The server's statistics would be up to a second late. */
 export function onEachStep(listener: () => void): void {
   const { prototype } = (createRequire(`${PACKAGE_DIST}/`)('pg') as typeof import('pg')).Connection;
-  const { parse } = prototype;
+  const { bind, parse } = prototype;
+  // A prepared statement is parsed once. Its name is unique, and an unnamed one is bound before the next is parsed.
+  const isStep = new Map<string | undefined, boolean>();
   prototype.parse = function (query, more) {
-    if (query.text.startsWith('SELECT job_step')) listener();
+    isStep.set(query.name, query.text.startsWith('SELECT job_step'));
     parse.call(this, query, more);
+  };
+  prototype.bind = function (config, more) {
+    if (isStep.get(config?.statement) === true) listener();
+    bind.call(this, config, more);
   };
 }

@@ -32,6 +32,15 @@ function pooled(settings: SessionSettings): Session {
   };
 }
 
+/**
+ * An SQL condition that holds only on a direct connection. A pooler announces a process id of its own making, because
+ * it has to route cancel requests.
+ */
+export function reachesOwnBackend(client: ClientBase): string {
+  const { processID } = client as unknown as { readonly processID: number | null };
+  return `pg_catalog.pg_backend_pid() = ${processID}`;
+}
+
 /** Finds out, once per connection, whether it leads to the server or to a pooler. */
 export class Sessions {
   private readonly known = new WeakMap<ClientBase, Session>();
@@ -47,10 +56,8 @@ export class Sessions {
     return this.known.get(client);
   }
 
-  /** A pooler announces a process id of its own making, because it has to route cancel requests. */
   async setUp(client: ClientBase): Promise<Session> {
-    const { processID } = client as unknown as { readonly processID: number | null };
-    const { rowCount } = await client.query(`${this.applyToSession} WHERE pg_catalog.pg_backend_pid() = ${processID}`);
+    const { rowCount } = await client.query(`${this.applyToSession} WHERE ${reachesOwnBackend(client)}`);
     const session = rowCount === 1 ? DIRECT : this.pooled;
     this.known.set(client, session);
     return session;

@@ -3,6 +3,7 @@ import { inBackground, monotonicMs, RunningTimer, Semaphore, WaitEnd } from '../
 import { isolatedClientClass, loadPg } from '../../common/postgres/index.js';
 import { errorMessage } from '../../core/index.js';
 import { ConnectionQuota, isTooManyConnections } from './connection-quota.js';
+import { DirectSession } from './direct-session.js';
 import { type Row, type Statement, transact } from './pipeline.js';
 import type { PostgresOptions } from './postgres.options.js';
 
@@ -170,6 +171,7 @@ export class ConnectionPool {
     }
     // A timeout may have closed it meanwhile.
     if (!client.connection.stream.destroyed) this.quota.onConnected(client);
+    await DirectSession.startIfDirect(client);
   }
 
   private destroy(client: Client): void {

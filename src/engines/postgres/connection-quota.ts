@@ -23,7 +23,7 @@ interface Idle {
 
 /**
  * The connections of this process to one URL. The server may allow fewer than its pools would open, and a broker has
- * several pools. A connection keeps no state between calls, so the pools then share those that are open.
+ * several pools. Any call can use any connection, so the pools then share those that are open.
  */
 export class ConnectionQuota {
   private static readonly byUrl = new Map<string, ConnectionQuota>();

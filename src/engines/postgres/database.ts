@@ -5,6 +5,7 @@ import { APPLICATION_NAME, ConnectionPool, TimeoutError } from './connection-poo
 import { followsCommit, type Row, type Statement, type Value } from './pipeline.js';
 import type { PostgresOptions } from './postgres.options.js';
 import { StalledSessions } from './stalled-sessions.js';
+import type { Settings } from './statement.js';
 
 export type EngineLogger = Pick<LoggerService, 'log' | 'warn' | 'error'>;
 
@@ -45,6 +46,10 @@ export class Database {
    * On PostgreSQL 13 the time is a float, whose text would depend on `extra_float_digits`.
    */
   readonly incarnationSql: string;
+  private readonly settings: Settings;
+  private readonly preludeSql: string;
+  /** Also fails on any incarnation but `$3`. */
+  private readonly guardedPreludeSql: string;
   private readonly work: ConnectionPool;
   private readonly watch: ConnectionPool;
   private readonly outages = new Map<Watcher | 'data', string>();
@@ -62,6 +67,10 @@ export class Database {
     this.incarnationSql = `concat(extract(epoch FROM pg_postmaster_start_time())::numeric, '/',
       pg_relation_filepath('"${options.schema}".cluster'), '/',
       (SELECT xmin FROM "${options.schema}".broker_version WHERE version = 1))`;
+    this.settings = settingsOf(options.schema);
+    this.preludeSql = options.isReadOnly === true ? `${SET_FOR_CALL}, ${SET_READ_ONLY}` : SET_FOR_CALL;
+    this.guardedPreludeSql = `${this.preludeSql},
+      CASE WHEN ${this.incarnationSql} <> $3 THEN "${options.schema}".fail('${RESTARTED}') END`;
     const stalled = new StalledSessions(
       options.timeoutMs,
       async (statement) => (this.isClosed ? [] : this.watch.run([statement], Math.ceil(options.timeoutMs / 2), true)),
@@ -197,18 +206,11 @@ export class Database {
     this.watch.reset();
   }
 
-  /** The settings last for one transaction, because a pooler gives the session to other clients afterwards. */
   private prelude(timeoutMs: number, isPatient: boolean, incarnation?: string): Statement {
-    const { schema, isReadOnly = false } = this.options;
     const lockTimeoutMs = isPatient ? 0 : Math.floor(LOCK_SHARE * this.options.timeoutMs);
-    const guard = `CASE WHEN ${this.incarnationSql} <> '${incarnation}' THEN "${schema}".fail('${RESTARTED}') END`;
-    return {
-      text: `SELECT pg_catalog.set_config('search_path', '"${schema}", pg_temp', true),
-        pg_catalog.set_config('statement_timeout', '${timeoutMs}', true),
-        pg_catalog.set_config('lock_timeout', '${lockTimeoutMs}', true), ${FIXED_SETTINGS}
-        ${isReadOnly ? `, pg_catalog.set_config('transaction_read_only', 'on', true)` : ''}
-        ${incarnation === undefined ? '' : `, ${guard}`}`,
-    };
+    const { settings } = this;
+    if (incarnation === undefined) return { text: this.preludeSql, values: [timeoutMs, lockTimeoutMs], settings };
+    return { text: this.guardedPreludeSql, values: [timeoutMs, lockTimeoutMs, incarnation], settings };
   }
 
   private failure(error: unknown): MmmqError {
@@ -232,15 +234,24 @@ const ASSERT_WRITABLE: Statement = {
 };
 
 /**
- * Instrumentation may replace the name by which nodes recognize each other's sessions. The plans must stay index scans
- * while a new table grows without statistics.
+ * These are set in each transaction, also on a direct connection. The timeouts depend on the call. A reload of the
+ * server's configuration can change the level of commits. Instrumentation may replace the name by which nodes recognize
+ * each other's sessions.
  */
-const FIXED_SETTINGS = [
-  safeCommitSettings('transaction'),
-  `pg_catalog.set_config('application_name', '${APPLICATION_NAME}', true)`,
-  "pg_catalog.set_config('plan_cache_mode', 'force_generic_plan', true)",
-  ...['enable_seqscan', 'enable_bitmapscan', 'jit'].map((name) => `pg_catalog.set_config('${name}', 'off', true)`),
-].join(', ');
+const SET_FOR_CALL = `SELECT pg_catalog.set_config('statement_timeout', $1, true),
+  pg_catalog.set_config('lock_timeout', $2, true), ${safeCommitSettings('transaction')},
+  pg_catalog.set_config('application_name', '${APPLICATION_NAME}', true)`;
+const SET_READ_ONLY = "pg_catalog.set_config('transaction_read_only', 'on', true)";
+
+/** The plans must stay index scans while a new table grows without statistics. */
+const PLANNER = { plan_cache_mode: 'force_generic_plan', enable_seqscan: 'off', enable_bitmapscan: 'off', jit: 'off' };
+
+function settingsOf(schema: string): Settings {
+  const entries = Object.entries({ search_path: `"${schema}", pg_temp`, ...PLANNER });
+  const calls = (isLocal: boolean): string =>
+    entries.map(([name, value]) => `pg_catalog.set_config('${name}', '${value}', ${isLocal})`).join(', ');
+  return { transaction: calls(true), session: calls(false) };
+}
 
 /** Converts the error of a call that writes, which may have committed although it failed. */
 export function writeFailure(error: unknown): MmmqError {

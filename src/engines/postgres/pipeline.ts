@@ -1,33 +1,47 @@
 import { EventEmitter } from 'node:events';
 import type { Client, Connection, Submittable } from 'pg';
-import { CommitWatch } from '../../common/postgres/index.js';
+import { CommitWatch, serverErrorOf } from '../../common/postgres/index.js';
+import { DirectSession } from './direct-session.js';
+import type { Statement, WireStatement } from './statement.js';
 
-/** A Buffer is sent in binary format, and anything else as text. */
-export type Value = string | number | Buffer | null;
-
-export interface Statement {
-  readonly text: string;
-  readonly values?: readonly Value[];
-  /** Whether its rows precede those of the last statement in the result. */
-  readonly isReturned?: boolean;
-}
+export type { Statement, Value } from './statement.js';
 
 /** Columns as the server's text, so that the application's type parsers have no effect. */
 export type Row = readonly (string | null)[];
 
+/** The functions rely on a new snapshot after each lock, whatever the database's default level is. */
+const BEGIN: Statement = { text: 'BEGIN ISOLATION LEVEL READ COMMITTED' };
+const COMMIT: Statement = { text: 'COMMIT' };
+const ROLLBACK: Statement = { text: 'ROLLBACK' };
+const DEALLOCATE: Statement = { text: 'DEALLOCATE ALL' };
+
+/** The session was reset, as by `DISCARD ALL`. `BEGIN` is prepared too, so nothing runs without the settings. */
+const NOT_PREPARED = '26000';
+/** A prepared statement keeps the types of its parameters and its result, which a migration may have changed. */
+const MAY_BE_OUTDATED = /^(0A000|42)/;
+
 /**
  * Runs statements as one transaction in one round trip. The server never waits for this process while it holds a lock,
- * so a frozen node blocks no other. The statements are unnamed, as a pooler in transaction mode requires.
+ * so a frozen node blocks no other.
  *
  * After a failure the transaction is still open, so close the connection.
  * @returns the rows of the last statement, once the commit is safe
  */
 export function transact(client: Client, statements: readonly Statement[]): Promise<Row[]> {
-  return CommitWatch.around((watch) => {
+  return CommitWatch.around(async (watch) => {
     watch(client);
-    return new Promise((resolve, reject) => {
-      client.query(new Pipeline(statements, (error, result) => (result ? resolve(result.rows) : reject(error))));
-    });
+    const session = DirectSession.of(client);
+    const all = [BEGIN, ...statements, COMMIT];
+    const wire = all.map((statement) => session?.toWire(statement) ?? unprepared(statement));
+    const first = await send(client, wire);
+    const isPrepared = wire[first.results.length]?.isPrepared === true;
+    const { results, committed, error } = isPrepared ? await recover(client, all, first) : first;
+    if (error === undefined)
+      return statements.flatMap(({ isReturned }, index) =>
+        isReturned === true || index === statements.length - 1 ? (results[index + 1] as Row[]) : [],
+      );
+    if (committed > 0) lateErrors.add(error);
+    throw error;
   });
 }
 
@@ -40,11 +54,48 @@ export function followsCommit(error: unknown): boolean {
   return lateErrors.has(error) || followsCommit((error as Error).cause);
 }
 
-/** The functions rely on a new snapshot after each lock, whatever the database's default level is. */
-const BEGIN: Statement = { text: 'BEGIN ISOLATION LEVEL READ COMMITTED' };
-const COMMIT: Statement = { text: 'COMMIT' };
+interface Outcome {
+  /** The rows of each statement that has completed. */
+  readonly results: readonly Row[][];
+  /** How many of the statements have committed. */
+  readonly committed: number;
+  readonly error: Error | undefined;
+}
 
-type Callback = (error: unknown, result?: { readonly rows: Row[]; readonly rowCount: number }) => void;
+/** Leaves nothing in the session, which a pooler gives to other clients afterwards. */
+function unprepared({ text, values, settings }: Statement): WireStatement {
+  return { text: settings === undefined ? text : `${text}, ${settings.transaction}`, values };
+}
+
+/** If a statement may have failed only because it was prepared, sends what has not committed again, unprepared. */
+async function recover(client: Client, statements: readonly Statement[], failed: Outcome): Promise<Outcome> {
+  const { sqlState = '' } = serverErrorOf(failed.error);
+  const wasReset = sqlState === NOT_PREPARED;
+  if (!wasReset && !MAY_BE_OUTDATED.test(sqlState)) return failed;
+  // If something else resets the session, it may also share it.
+  if (wasReset) DirectSession.end(client);
+  else DirectSession.start(client);
+  const restart = wasReset ? [ROLLBACK, BEGIN] : [ROLLBACK, DEALLOCATE, BEGIN];
+  // The first statement is a `BEGIN`.
+  const kept = Math.max(1, failed.committed);
+  const again = await send(client, [...restart, ...statements.slice(kept)].map(unprepared));
+  return {
+    results: [[], ...failed.results.slice(1, kept), ...again.results.slice(restart.length)],
+    committed: again.committed === 0 ? failed.committed : kept + again.committed - restart.length,
+    error: again.error,
+  };
+}
+
+function send(client: Client, statements: readonly WireStatement[]): Promise<Outcome> {
+  return new Promise((resolve) => {
+    const pipeline: Pipeline = new Pipeline(statements, (error) =>
+      resolve({ results: pipeline.results, committed: pipeline.committed, error: error ?? undefined }),
+    );
+    client.query(pipeline);
+  });
+}
+
+type Callback = (error: Error | null, result?: { readonly rows: Row[]; readonly rowCount: number }) => void;
 
 /**
  * The `pg` client calls these methods as the server's messages arrive. Instrumentation expects the shape of the
@@ -54,23 +105,25 @@ class Pipeline extends EventEmitter implements Submittable {
   /** OpenTelemetry replaces a query without a name by a plain copy, if it adds comments to the SQL. */
   readonly name = '';
   readonly text: string;
-  private readonly rows: Row[] = [];
-  private completed = 0;
-  private hasCommitted = false;
+  readonly results: Row[][] = [];
+  committed = 0;
+  private rows: Row[] = [];
 
+  /** @param statements the last is a `COMMIT` */
   constructor(
-    private readonly statements: readonly Statement[],
+    private readonly statements: readonly WireStatement[],
     readonly callback: Callback,
   ) {
     super();
-    this.text = statements.at(-1)?.text ?? '';
+    this.text = statements.at(-2)?.text ?? '';
   }
 
   submit(connection: Connection): void {
     connection.stream.cork();
-    for (const { text, values = [] } of [BEGIN, ...this.statements, COMMIT]) {
-      connection.parse({ name: '', text, types: [] }, true);
-      connection.bind({ values: values.map((value) => (typeof value === 'number' ? String(value) : value)) }, true);
+    for (const { text, values = [], name = '', isPrepared = false } of this.statements) {
+      if (!isPrepared) connection.parse({ name, text, types: [] }, true);
+      const encoded = values.map((value) => (typeof value === 'number' ? String(value) : value));
+      connection.bind({ statement: name, values: encoded }, true);
       connection.execute({}, true);
     }
     connection.sync();
@@ -78,22 +131,22 @@ class Pipeline extends EventEmitter implements Submittable {
   }
 
   handleDataRow({ fields }: { readonly fields: Row }): void {
-    const isLast = this.completed === this.statements.length;
-    if (isLast || this.statements[this.completed - 1]?.isReturned === true) this.rows.push(fields);
+    this.rows.push(fields);
   }
 
   handleCommandComplete({ text }: { readonly text: string }): void {
-    this.hasCommitted ||= text === COMMIT.text;
-    this.completed += 1;
+    this.results.push(this.rows);
+    this.rows = [];
+    if (text === COMMIT.text) this.committed = this.results.length;
   }
 
-  handleError(error: object): void {
-    if (this.hasCommitted) lateErrors.add(error);
+  handleError(error: Error): void {
     this.callback(error);
   }
 
   handleReadyForQuery(): void {
-    const result = { rows: this.rows, rowCount: this.rows.length };
+    const rows = this.results.at(-2) ?? [];
+    const result = { rows, rowCount: rows.length };
     this.callback(null, result);
     this.emit('end', result);
   }
