@@ -90,6 +90,8 @@ describe('a wrong option of MmmqModule', () => {
     [{ jobs: 'true' }, 'must be true, false or an object'],
     [{ jobs: { dir: 'data' } }, 'jobs.dir of MmmqModule.forRoot: is the option store'],
     [{ jobs: { attempts: 3 } }, 'belongs under jobs.defaultJobOptions'],
+    [{ jobs: { defaultJobOptions: { attemps: 3 } } }, 'jobs.defaultJobOptions.attemps of MmmqModule.forRoot: is unk'],
+    [{ jobs: { defaultJobOptions: { attempts: '3' } } }, 'jobs.defaultJobOptions.attempts of MmmqModule.forRoot "3"'],
     [{ jobs: { removeOnFail: 'old' } }, 'the option jobs.removeOnFail of MmmqModule.forRoot'],
     [{ jobs: { limits: { maxJobs: 0 } } }, 'jobs.limits.maxJobs'],
     [{ console: true }, 'must say who may use the console'],

@@ -34,7 +34,11 @@ export const OPTION_NAMES: readonly string[] = [
   'onError',
 ];
 const JOBS = ['defaultJobOptions', 'removeOnComplete', 'removeOnFail', 'limits', 'prefix', 'telemetry'];
+/** Options that are often put next to `defaultJobOptions`. */
 const JOB_DEFAULTS = ['attempts', 'backoff', 'priority', 'keepLogs'];
+const NUMERIC_JOB_DEFAULTS = ['attempts', 'delay', 'priority', 'keepLogs', 'stackTraceLimit', 'sizeLimit', 'timestamp'];
+const OTHER_JOB_DEFAULTS = ['backoff', 'lifo', 'removeOnComplete', 'removeOnFail', 'group'];
+const NOT_NEGATIVE = { min: 0, max: Number.MAX_SAFE_INTEGER, byDefault: 0 };
 const JOB_LIMITS = ['maxDataBytes', 'maxJobs', 'maxQueues', 'maxBulkJobs', 'maxBulkBytes', 'maxFlowDepth'];
 const CONSOLE = ['auth', 'guards', 'devSignIn', 'path', 'decorators', 'imports', 'admin', 'metrics'];
 const EVENTS = `delivery listeners consumer producer retention schedules shutdownGraceMs segment message batch pending
@@ -76,7 +80,8 @@ export function mmmqSettings(options: MmmqOptions, origin: string): MmmqSettings
   const store = storeOptions(options, rules);
   const caller = callerOptions(options, store.engine === 'postgres', rules);
   const given = { ...events, ...store, listen: work, queues: jobs?.limits, currentTransaction, [CALLER]: caller };
-  const local = inUserSpelling(localSpelling(options), origin, () => localSettings(given, origin));
+  const validated = inUserSpelling(localSpelling(options), origin, () => localSettings(given, origin));
+  const local = withStoreSpelling(validated, options);
   inUserSpelling(inside('events.consumer'), origin, () => consumerSettings(events.consumer ?? {}, origin));
   inUserSpelling(inside('events.producer'), origin, () => producerSettings({ ...events.producer, broker: ANY_URL }));
   return { origin, local, jobs, console: options.console || undefined, onError };
@@ -101,8 +106,15 @@ export function assertShape(options: MmmqOptions, rules: OptionRules, others: re
   if (!isObject(jobs as unknown)) throw rules.invalid('jobs', jobs, 'must be true, false or an object of options');
   assertGroup('jobs', jobs, JOBS, rules);
   rules.object('jobs.limits', jobs.limits ?? {}, JOB_LIMITS);
-  if (!isObject(jobs.defaultJobOptions ?? {}))
-    throw rules.invalid('jobs.defaultJobOptions', undefined, 'must be an object, such as { attempts: 3 }');
+  assertJobDefaults(jobs.defaultJobOptions ?? {}, rules);
+}
+
+/** BullMQ ignores a misspelled option, and takes `attempts: '3'` from an environment variable as it is. */
+function assertJobDefaults(defaults: unknown, rules: OptionRules): void {
+  const group = 'jobs.defaultJobOptions';
+  if (!isObject(defaults)) throw rules.invalid(group, undefined, 'must be an object, such as { attempts: 3 }');
+  rules.object(group, defaults, [...NUMERIC_JOB_DEFAULTS, ...OTHER_JOB_DEFAULTS]);
+  for (const name of NUMERIC_JOB_DEFAULTS) rules.integer(`${group}.${name}`, defaults[name] as number, NOT_NEGATIVE);
 }
 
 function assertGroup(group: string, given: unknown, known: readonly string[], rules: OptionRules): void {
@@ -120,6 +132,16 @@ function misplacedRule(key: string): string | undefined {
   if (EVENTS.includes(key)) return 'belongs under events';
   if (JOB_DEFAULTS.includes(key)) return 'belongs under jobs.defaultJobOptions';
   return JOBS.includes(key) ? 'belongs under jobs' : undefined;
+}
+
+/** The engine names its options when it cannot use the server, which is long after their validation. */
+function withStoreSpelling(local: LocalSettings, { store }: MmmqOptions): LocalSettings {
+  const { broker } = local;
+  if (broker.postgres === undefined) return local;
+  const spell: Spelling = (option) =>
+    option === 'url' && !isObject(store) ? 'the option store' : `store.postgres.${option}`;
+  const postgres = { ...broker.postgres, spell };
+  return { ...local, broker: { ...broker, postgres } };
 }
 
 function localSpelling({ store }: MmmqOptions): Spelling {

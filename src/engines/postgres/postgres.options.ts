@@ -17,10 +17,15 @@ export interface PostgresOptions {
   readonly isGuest?: boolean | undefined;
   /** Set for a guest that may not write. It cannot wait for a commit to be durable, because that takes a write. */
   readonly isReadOnly?: boolean | undefined;
+  /** Set by a module that has these options under other names. Gives the name of one, for error messages. */
+  readonly spell?: ((option: string) => string) | undefined;
 }
 
 /** Names a setting in the settings file and as an option, for error messages. */
-export function settingName(key: 'url' | 'schema' | 'lease-ms' | 'startup-wait-ms'): string {
+export function settingName(
+  key: 'url' | 'schema' | 'lease-ms' | 'startup-wait-ms',
+  { spell }: PostgresOptions,
+): string {
   const option = key.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase());
-  return `mmmq.broker.postgres.${key} (embedded: postgres.${option})`;
+  return spell?.(option) ?? `mmmq.broker.postgres.${key} (embedded: postgres.${option})`;
 }

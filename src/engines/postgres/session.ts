@@ -95,7 +95,7 @@ export class Session {
     this.logger.warn(
       `the lease of this node has lapsed: it was last renewed ${Math.round(performance.now() - this.renewedAtMs)} ms ` +
         'ago. The node keeps the topics that no other node has taken. If a listener blocks the event loop, move its ' +
-        `work to a worker thread, or set ${settingName('lease-ms')} to twice its longest run`,
+        `work to a worker thread, or set ${settingName('lease-ms', this.database.options)} to twice its longest run`,
     );
     this.listener.onLapse();
     this.loop.wake();

@@ -52,7 +52,8 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
   const ignored = firstSchemaWarning(database.options.url, schema, 'postgres.schema');
   if (ignored !== undefined) logger.warn(ignored);
   // A connection of job queues has options, and no settings.
-  const nameOf = (key: 'url' | 'schema'): string => (isForQueues ? `postgres.${key}` : settingName(key));
+  const nameOf = (key: 'url' | 'schema'): string =>
+    isForQueues ? `postgres.${key}` : settingName(key, database.options);
   const describe = (): Promise<Row[]> =>
     database.query(
       `SELECT current_setting('server_version_num'), current_setting('transaction_read_only'),
@@ -66,9 +67,9 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
     wait,
   ).catch((error: unknown) => {
     const reason = errorMessage(error);
-    throw new MmmqError(ErrorCode.IO, `${reason}; ${connectionRemedy(reason, nameOf('url'), !isForQueues)}`, {
-      cause: error,
-    });
+    const waitOption = isForQueues ? undefined : settingName('startup-wait-ms', database.options);
+    const remedy = connectionRemedy(reason, nameOf('url'), waitOption);
+    throw new MmmqError(ErrorCode.IO, `${reason}; ${remedy}`, { cause: error });
   })) as [Row];
   if (Number(version) < MIN_SERVER_VERSION) throw unusable(database, 'is too old; use PostgreSQL 13 or later');
   if (isReadOnly === 'on') throw unusable(database, `is read-only; set ${nameOf('url')} to the primary server`);
@@ -142,10 +143,10 @@ export function deniedError(database: Database, user: string, grant: string): Mm
   return unusable(database, `denies ${user} a permission for schema ${schema}; as an administrator, run: ${grant}`);
 }
 
-function connectionRemedy(reason: string, url: string, canWait: boolean): string {
+function connectionRemedy(reason: string, url: string, waitOption: string | undefined): string {
   if (reason.includes('no encryption')) return `if the server requires TLS, add sslmode=verify-full to ${url}`;
-  if (canWait && reason.includes('ECONNREFUSED'))
-    return `check ${url}, and that the server is running; to wait for it, set ${settingName('startup-wait-ms')}`;
+  if (waitOption !== undefined && reason.includes('ECONNREFUSED'))
+    return `check ${url}, and that the server is running; to wait for it, set ${waitOption}`;
   if (!UNTRUSTED_CERTIFICATE.test(reason)) return `check ${url}, and that the server is running and accepts this user`;
   return (
     `add sslrootcert=<file with the authority's certificate> to ${url}; ` +
