@@ -1,11 +1,12 @@
-import { type DynamicModule, type FactoryProvider, Inject, Module } from '@nestjs/common';
+import { type DynamicModule, type FactoryProvider, Inject, Logger, Module } from '@nestjs/common';
 import type { Job } from 'bullmq';
 import { BrokerQueues } from '../broker/job-queues/index.js';
 import { STORES_JOBS } from '../broker/storage/index.js';
 import type { MmmqConnection, MmmqConnectionOptions } from '../bullmq/index.js';
 import { Unlogged } from '../common/lifecycle/index.js';
 import { distinctModule, missingPackage } from '../common/options/index.js';
-import { CALLER } from '../core/index.js';
+import { SafeLogger } from '../common/telemetry/index.js';
+import { CALLER, errorMessage } from '../core/index.js';
 import type { LocalSettings } from '../local/index.js';
 import { MMMQ_CONNECTION } from './connection.token.js';
 import { ErrorReporter } from './error-reporter.js';
@@ -15,6 +16,8 @@ import { inside, inUserSpelling } from './user-spelling.js';
 
 /** The token that `BullModule.forRoot` provides. As a string, it needs no import of `@nestjs/bullmq`. */
 export const BULL_DEFAULTS = 'BULLMQ_CONFIG(default)';
+
+const logger = new SafeLogger(new Logger('Jobs'));
 
 @Unlogged()
 @Module({})
@@ -55,7 +58,11 @@ export function jobsOn(settings: DynamicModule): DynamicModule {
 async function connectionOf(settings: MmmqSettings, reporter: ErrorReporter): Promise<MmmqConnection> {
   const { origin, local, jobs: { limits, removeOnComplete, removeOnFail } = {} } = settings;
   const { mmmqConnection } = await loadBullmq(origin);
-  const onFailed = settings.onError && ((job: Job, error: unknown) => reporter.report(error, failureOf(job)));
+  const onFailed = (job: Job, error: unknown): void => {
+    const failure = failureOf(job);
+    if (failure.isLastAttempt) logFailedJob(failure, error);
+    reporter.report(error, failure);
+  };
   const hooks = { takesNoWork: !local.listen, onFailed };
   const ofCaller = { currentTransaction: local.broker.currentTransaction, [CALLER]: local.caller };
   const options = { ...locationOf(local), ...ofCaller, limits, removeOnComplete, removeOnFail, ...hooks };
@@ -80,6 +87,12 @@ function locationOf({ broker: { postgres, storage }, lockWaitMs }: LocalSettings
   const { url, schema, timeoutMs, pollIntervalMs, maxJobConnections } = postgres;
   const { password } = postgres as { readonly password?: () => string | Promise<string> };
   return { postgres: { url, schema, password, timeoutMs, pollIntervalMs, maxConnections: maxJobConnections } };
+}
+
+/** BullMQ logs nothing, so a job would fail for good unnoticed, unlike a listener. */
+function logFailedJob({ queue, name, id, attempt }: JobFailure, error: unknown): void {
+  const stack = error instanceof Error ? error.stack : undefined;
+  logger.error(`queue ${queue}, job ${id}, attempt ${attempt}: ${name} failed for good: ${errorMessage(error)}`, stack);
 }
 
 function failureOf({ queueName, name, id, data, attemptsMade, finishedOn }: Job): JobFailure {

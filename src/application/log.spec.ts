@@ -1,6 +1,8 @@
 import { expect, it } from '@jest/globals';
+import { BullModule, getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
 import { Injectable } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
+import { freePort } from '../../test/support/free-port.js';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
 import { until } from '../../test/support/until.js';
 import { type MessageContext, MessageListener, MmmqModule, Producer, Reject } from '../index.js';
@@ -73,4 +75,32 @@ it('speaks of listeners and errors, from the start to the shutdown', async () =>
 
 it('mentions no dispatcher in an application without listeners', async () => {
   expect((await logOf([], async () => undefined)).join()).not.toMatch(/dispatcher/i);
+});
+
+it('names a job that has failed for good, and not its earlier attempts', async () => {
+  @Processor('mail')
+  class Mailer extends WorkerHost {
+    process(): never {
+      throw new Error('no such address');
+    }
+  }
+  const errors: string[] = [];
+  const logger = { log() {}, warn() {}, error: (message: string) => void errors.push(message) };
+  const module = MmmqModule.forRoot({ store: await newDirectory(), jobs: true });
+  const imports = [module, BullModule.registerQueue({ name: 'mail' })];
+  const builder = Test.createTestingModule({ imports, providers: [Mailer] }).setLogger(logger);
+  const app = await (await builder.compile()).init();
+  try {
+    await app.get(getQueueToken('mail')).add('receipt', {}, { attempts: 2 });
+    await until(() => errors.length > 0);
+  } finally {
+    await app.close();
+  }
+  expect(errors).toEqual(['queue mail, job 1, attempt 2: receipt failed for good: no such address']);
+});
+
+it('names its own options if it cannot reach PostgreSQL', async () => {
+  const imports = [MmmqModule.forRoot({ store: `postgres://shop@127.0.0.1:${await freePort()}/shop` })];
+  const app = await Test.createTestingModule({ imports }).compile();
+  await expect(app.init()).rejects.toThrow(/; check the option store, .* set store\.postgres\.startupWaitMs$/);
 });

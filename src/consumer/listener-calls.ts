@@ -89,9 +89,10 @@ export class ListenerCalls {
     for (const call of this.unfinished) call.deadline?.abort(new Error('the application is shutting down'));
     await clock.sleep(ABORT_GRACE_MS, drained);
     if (drained.aborted) return;
+    const { size } = this.unfinished;
     this.log.logger.warn(
-      `${this.unfinished.size} deliveries did not finish before the shutdown timeout; they will be retried; ` +
-        'raise the option shutdownGraceMs to give them more time',
+      `${size === 1 ? '1 delivery' : `${size} deliveries`} did not finish before the shutdown timeout, and will be ` +
+        'retried; raise the option shutdownGraceMs to give listeners more time',
     );
     // Their timers and connections would keep the process alive.
     for (const call of this.unfinished) this.finish(call, STOPPING);
