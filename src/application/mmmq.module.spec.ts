@@ -117,6 +117,13 @@ describe('MmmqModule', () => {
     expect(app.get(Mailer).worker.isRunning()).toBe(false);
   });
 
+  it('serves the console without a prefix if its path is /', async () => {
+    const module = MmmqModule.forRoot({ jobs: true, console: { ...OPEN_CONSOLE, path: '/' } });
+    const app = await start(withMemoryStorage(shop(module)));
+    const { body } = await request(app.getHttpServer()).get('/admin/v1/topics').expect(200);
+    expect(body.items).toEqual([]);
+  });
+
   it('takes options from ConfigService, and adds them to those next to the factory', async () => {
     const store = join(await newDirectory(), 'store');
     const module = MmmqModule.forRootAsync({

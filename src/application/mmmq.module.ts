@@ -114,7 +114,14 @@ function mmmqOf(
 
 function consoleOn(settings: DynamicModule, early: ConsoleOptions, origin: string): DynamicModule {
   const { path = CONSOLE_PATH, guards, decorators, devSignIn, imports = [] } = early;
-  const routes = { path, guards, decorators, devSignIn, imports: [settings, ...imports] };
+  // `OperationsModule` serves its routes at the root if it has no path.
+  const routes = {
+    path: path === '/' ? undefined : path,
+    guards,
+    decorators,
+    devSignIn,
+    imports: [settings, ...imports],
+  };
   const spell = inside('console');
   const provider: FactoryProvider = {
     provide: OPERATIONS_SETTINGS,

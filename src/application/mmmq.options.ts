@@ -112,7 +112,7 @@ export interface JobsOptions {
 
 /** The options of `OperationsModule`. One of `auth`, `guards` and `devSignIn` must protect the routes. */
 export interface ConsoleOptions extends OperationsOptions, OperationsRouteOptions {
-  /** The prefix of `/console`, `/admin/v1`, `/metrics` and `/docs`. Default `/mmmq`. */
+  /** The prefix of `/console`, `/admin/v1`, `/metrics` and `/docs`. With `/`, they have none. Default `/mmmq`. */
   readonly path?: string | undefined;
 }
 
