@@ -101,7 +101,7 @@ function linesOf(report: MigrationReport): string[] {
     ...(resumedMessages > 0 ? [`  ${resumedMessages} of them were copied by an earlier run`] : []),
     ...(corrupt > 0 ? [`  ${corrupt} entries were corrupt; they keep their offsets, and are skipped`] : []),
     `  ${pluralize(checkpoints, 'checkpoint')}, and any delayed messages, retries and schedules`,
-    ...jobLinesOf(report).map((line) => `  ${line}`),
+    ...jobLinesOf(report).map((line) => `  ${line.trimStart()}`),
     ...nextSteps(report),
   ];
 }
@@ -115,8 +115,11 @@ function jobLinesOf({ queues, jobDamage, merged }: MigrationReport): string[] {
   const { added, present, prefix, paused } = merged;
   return [
     ...lines,
-    `The schema was in use: ${pluralize(added, 'job')} joined its queues, and it already had ${present} of them.`,
-    ...(prefix === undefined ? [] : [`It has given out the same ids, so the directory's job 1 is now ${prefix}1.`]),
+    `The schema was in use, so ${pluralize(added, 'job')} ${added === 1 ? 'was' : 'were'} added to its queues.`,
+    ...(present === 0 ? [] : [`It kept its own copy of ${pluralize(present, 'job')} that it already had.`]),
+    ...(prefix === undefined
+      ? []
+      : [`The schema has given out the same ids, so the directory's job 1 is now ${prefix}1.`]),
     ...paused.map((queue) => `${queue} is paused, as it was in the directory.`),
   ];
 }

@@ -8,6 +8,7 @@ import { FlowProducer, Queue, Worker } from 'bullmq';
 import { migrate } from '../../src/broker/migration/index.js';
 import { mmmqConnection } from '../../src/bullmq/index.js';
 import { NodeFileSystem } from '../../src/common/file-system/index.js';
+import { withoutPostgresPassword } from '../../src/core/index.js';
 import { DirectoryNotes } from '../../src/engines/file/index.js';
 import { NO_PROGRESS } from '../../src/engines/file/offline/index.js';
 import { PostgresMigrationTarget } from '../../src/engines/postgres/index.js';
@@ -88,6 +89,9 @@ it('works as startup prints it, counts the messages, and leads every later comma
   const moved = await runSuggested(await refusalOf('postgres'));
   expect(moved).toMatchObject({ code: 0, output: expect.stringMatching(/3 messages in 1 topic,[^]*1 job in 1 queue/) });
   expect(moved.notes).not.toContain('ignored');
+  // Before any application has started, and with the URL as the guide prints it.
+  const listed = await run('queues', 'list', '--database', withoutPostgresPassword(database), '--schema', schema);
+  expect(listed).toMatchObject({ code: 0, output: expect.stringContaining('mail') });
   expect((await start('postgres')).topicQueues()).toMatchObject([{ nextOffset: 3 }]);
   expect(await keep(new Queue('mail', onPostgres())).getJob('1')).toMatchObject({ name: 'receipt' });
   expect(await runSuggested(moved.output)).toMatchObject({ code: 0 });
@@ -195,7 +199,7 @@ describe('into a schema that is in use', () => {
     await closeAll();
     const topics = await start('postgres');
     await publish(topics, 1);
-    expect(await runMigration()).toMatchObject({ code: 0, output: expect.stringContaining('1 job joined') });
+    expect(await runMigration()).toMatchObject({ code: 0, output: expect.stringContaining('was added to') });
     await publish(topics, 1);
     const queue = keep(new Queue('mail', onPostgres()));
     expect(await queue.getJob('1')).toMatchObject({ name: 'receipt' });

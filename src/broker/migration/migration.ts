@@ -19,6 +19,7 @@ import {
 } from '../../engines/file/index.js';
 import { DataDirectory, type Progress } from '../../engines/file/offline/index.js';
 import type { MergeReport } from '../../queues/store/inspection/index.js';
+import { convertJobs } from './job-conversion.js';
 import { JobMerge } from './job-merge.js';
 import { type JobReport, jobReportOf } from './job-report.js';
 import { copyLogs, type MovedCounts } from './logs-copy.js';
@@ -60,6 +61,7 @@ export interface MigrationReport extends JobReport {
  * 2. The directory is marked, so nothing runs on it any more.
  * 3. If the target has job queues of its own, the jobs are added to them. Its workers may run them at once.
  * 4. The target is released, so nodes can start on it.
+ * 5. Copied jobs are converted to rows. If this step is killed, the application's first call finishes it.
  */
 export async function migrate(options: MigrationOptions): Promise<MigrationReport> {
   const { fileSystem, rootDir, newTarget, warn } = options;
@@ -114,6 +116,7 @@ async function move(
     const merged = await merge?.run(step === RENAMING);
     if (reservation !== 'in-use') await target.finish();
     await notes.remove(MOVING_FILE_NAME);
+    if (!mustMerge && jobLog !== undefined && postgres !== undefined) await convertJobs(postgres, options.warn);
     return { ...jobReport, moved, ...(merged !== undefined && { merged }) };
   } finally {
     await merge?.close();

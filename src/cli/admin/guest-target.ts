@@ -84,10 +84,16 @@ export async function postgresOf(
   return { url: await withKnownPassword(url, shell), schema: schema ?? BROKER_SCHEMA };
 }
 
-/** Messages suggest commands with a URL without its password. The application's own variable has the whole URL. */
+/**
+ * Messages suggest commands with a URL without its password. The application's own variable has the whole URL. A user
+ * who types the URL may leave out its parameters too, such as Prisma's `?schema=public`.
+ */
 async function withKnownPassword(url: string, shell: Shell): Promise<string> {
   if (withoutPostgresPassword(url) !== url || shell.env['PGPASSWORD']) return url;
-  const isWhole = (value: string = ''): boolean => value !== url && withoutPostgresPassword(value) === url;
+  const isWhole = (value: string = ''): boolean => {
+    const shown = withoutPostgresPassword(value);
+    return shown !== value && (shown === url || shown.split('?')[0] === url);
+  };
   const inEnvironment = Object.values(shell.env).find(isWhole);
   if (inEnvironment !== undefined) return inEnvironment;
   const file = await readInput(shell, '.env').catch(() => undefined);

@@ -3,6 +3,7 @@ import { type DirectoryEntry, FileError, type FileSystem } from '../../../common
 import {
   databaseFlags,
   ErrorCode,
+  isDeadLetterTopic,
   isInternalLog,
   MmmqError,
   QUEUES_LOG,
@@ -118,8 +119,11 @@ async function describeContent(
   rootDir: string,
   withJobs: boolean,
 ): Promise<string | undefined> {
-  // Users know their topics and jobs, but not the other logs.
-  const rankOf = (name: string): number => [!isInternalLog(name), name === QUEUES_LOG, true].indexOf(true);
+  // Users know their own topics and jobs best, then the topics of dead letters, and not the other logs.
+  const rankOf = (name: string): number => {
+    const isTopic = !isInternalLog(name);
+    return [isTopic && !isDeadLetterTopic(name), name === QUEUES_LOG, isTopic, true].indexOf(true);
+  };
   const entries = (await listOrNone(fileSystem, rootDir)).toSorted((a, b) => rankOf(a.name) - rankOf(b.name));
   for (const { name, kind } of entries) {
     if (kind !== 'directory' || (name === QUEUES_LOG && !withJobs)) continue;

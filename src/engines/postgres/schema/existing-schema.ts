@@ -13,6 +13,8 @@ export interface ExistingSchema {
   readonly readOnlyReason: string | undefined;
 }
 
+/** How the driver says that it has none. */
+const NO_PASSWORD = 'password must be a string';
 /** Every role may read the catalog, so this also finds the schemas that it may not use. */
 const SCHEMAS = `SELECT nspname, bool_or(relname IN ('job_store', 'queue_last_read')),
     bool_or(relname IN ('messages', 'job_rows') AND has_table_privilege(c.oid, 'INSERT')),
@@ -27,8 +29,11 @@ const SCHEMAS = `SELECT nspname, bool_or(relname IN ('job_store', 'queue_last_re
 export async function inspectSchema(database: Database): Promise<ExistingSchema> {
   const { schema } = database.options;
   const schemas = await database.query(SCHEMAS).catch((error: unknown) => {
-    const message = `${errorMessage(error)}; check the URL, and that the server is running and accepts this user`;
-    throw new MmmqError(ErrorCode.IO, message, { cause: error });
+    const reason = errorMessage(error);
+    const remedy = reason.includes(NO_PASSWORD)
+      ? 'the server needs a password; put it into the URL, or set PGPASSWORD'
+      : 'check the URL, and that the server is running and accepts this user';
+    throw new MmmqError(ErrorCode.IO, `${reason}; ${remedy}`, { cause: error });
   });
   const found = schemas.find(([name]) => name === schema);
   if (found === undefined) {
