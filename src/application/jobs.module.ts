@@ -34,17 +34,30 @@ const connection: FactoryProvider<MmmqConnection> = {
   useFactory: connectionOf,
 };
 
+/**
+ * `@nestjs/bullmq` injects this as optional, so Nest would swallow its failure, and each queue would connect to a Redis
+ * on this machine. If the connection fails, this therefore stays pending. The connection's own error ends the startup.
+ */
 const bullDefaults: FactoryProvider<object> = {
   provide: BULL_DEFAULTS,
-  inject: [MMMQ_SETTINGS, MMMQ_CONNECTION],
-  useFactory: ({ jobs: { defaultJobOptions, prefix, telemetry } = {} }: MmmqSettings, given: MmmqConnection) => ({
+  inject: [
+    { token: MMMQ_SETTINGS, optional: true },
+    { token: MMMQ_CONNECTION, optional: true },
+  ],
+  useFactory: (settings?: MmmqSettings, given?: MmmqConnection) =>
+    settings === undefined || given === undefined ? new Promise(() => undefined) : bullDefaultsOf(settings, given),
+};
+
+function bullDefaultsOf({ jobs = {} }: MmmqSettings, given: MmmqConnection): object {
+  const { defaultJobOptions, prefix, telemetry } = jobs;
+  return {
     connection: given,
     // An undefined value would replace BullMQ's default.
     ...(defaultJobOptions !== undefined && { defaultJobOptions }),
     ...(prefix !== undefined && { prefix }),
     ...(telemetry !== undefined && { telemetry }),
-  }),
-};
+  };
+}
 
 /**
  * Provides the connection, and does the work of `BullModule.forRoot`.

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { BullModule, getQueueToken, InjectQueue, Processor, WorkerHost } from '@nestjs/bullmq';
 import { type DynamicModule, Inject, Injectable, type INestApplication, type Provider } from '@nestjs/common';
@@ -168,6 +169,27 @@ describe('MmmqModule', () => {
 
     expect((await request(app.getHttpServer()).get('/mmmq/admin/v1/queues')).body.items).toHaveLength(1);
     expect(existsSync(dir)).toBe(false);
+  });
+});
+
+describe('a start that fails', () => {
+  afterEach(() => {
+    BullModule.queueClass = Queue;
+  });
+
+  it.each([
+    ['the connection', () => MmmqModule.forRoot({ jobs: { removeOnComplete: 'all' as never } }), /removeOnComplete/],
+    ['the options', () => MmmqModule.forRootAsync({ jobs: true, useFactory: () => ({ store: '' }) }), /names nothing/],
+  ])('in %s creates no queue, which would connect to a Redis', async (_where, module, error) => {
+    const created: unknown[] = [];
+    BullModule.queueClass = class {
+      constructor(readonly name: string) {
+        created.push(name);
+      }
+    };
+    await expect(withMemoryStorage(shop(module())).compile()).rejects.toThrow(error);
+    await setImmediate();
+    expect(created).toEqual([]);
   });
 });
 
