@@ -48,7 +48,10 @@ describe('a lock on the table messages', () => {
     const { options } = (engine as unknown as { database: { options: { timeoutMs: number } } }).database;
     options.timeoutMs = 600_000;
     const holder = await session(`BEGIN; LOCK ${schema}.messages IN ${mode} MODE`);
-    const appends = Promise.all(logs.map((log) => log.append(A)));
+    // The small ones share a transaction. The large ones have their own, so some calls wait for the one connection.
+    const appends = Promise.all(logs.map((log, index) => log.append(index < 2 ? A : [Buffer.alloc(100_000)])));
+    const blocked = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
+    await untilTrue(async () => (await sql(url, blocked)).length > 0);
     options.timeoutMs = 1000;
     await untilTrue(async () => {
       await engine.refresh().catch(() => undefined);

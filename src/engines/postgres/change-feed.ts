@@ -7,6 +7,8 @@ import { ALL_TOPICS_BYTES, compareHistory } from './history.js';
 import type { Row, Statement } from './pipeline.js';
 import { changeOf, PostgresControlStore } from './postgres.control-store.js';
 import { type LogContext, PostgresTopicLog } from './postgres.topic-log.js';
+import { type AppendCall, combineAppends } from './append-calls.js';
+import { SharedTransactions } from './shared-transactions.js';
 import { StagedFloor } from './staged-floor.js';
 import type { StagedRows } from './staged-rows.js';
 
@@ -40,6 +42,7 @@ const SET_STAGED_FLOOR = "SELECT set_config('mmmq.staged_floor', $1, true)";
  */
 export class ChangeFeed implements LogContext {
   readonly control: PostgresControlStore;
+  readonly appends: SharedTransactions<AppendCall>;
   readonly staged: Map<string, StagedRows> = new Map();
   readonly stagedFloor: StagedFloor;
   /** Topics and internal logs by name. */
@@ -65,6 +68,7 @@ export class ChangeFeed implements LogContext {
     private readonly listener: FeedListener,
   ) {
     this.control = new PostgresControlStore(this);
+    this.appends = new SharedTransactions(database, (calls) => combineAppends(database.options.schema, calls));
     this.stagedFloor = new StagedFloor(database);
   }
 

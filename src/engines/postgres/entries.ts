@@ -26,20 +26,23 @@ export function appendStatement(
 ): Statement & { readonly bytes: number; readonly checksums: readonly (number | undefined)[] } {
   const { value, elements } = byteaArray(payloads);
   const checksums = elements.map((bytes, index) => (isPlaceholder?.(index) ? undefined : checksumOf(bytes as Buffer)));
-  const idBytes = ids?.some((id) => id !== undefined)
-    ? byteaArray(ids.map((id) => (id === undefined ? undefined : Buffer.from(id)))).value
-    : null;
   return {
     text: 'SELECT * FROM append($1, $2, $3, $4, $5, $6)',
-    values: [topicId, value, textArray(checksums), idBytes, checkedTo ?? null, staged ? textArray(staged) : null],
+    values: [topicId, value, textArray(checksums), idArray(ids), checkedTo ?? null, staged ? textArray(staged) : null],
     bytes: value.length,
     checksums,
   };
 }
 
+/** @returns null if no entry has an id */
+export function idArray(ids: NewEntries['ids']): Buffer | null {
+  if (ids?.some((id) => id !== undefined) !== true) return null;
+  return byteaArray(ids.map((id) => (id === undefined ? undefined : Buffer.from(id)))).value;
+}
+
 /**
  * Commits an append without waiting for the disk, which releases the topic's lock. A second commit in the same round
- * trip then waits, as in `await_flush`. The first row of the result is that of the append.
+ * trip then waits, as in `await_flush`. The result starts with the rows of the append.
  */
 export function withEarlyRelease(schema: string, topicId: number, append: Statement): Statement[] {
   // Without the migration, a poll would not wait for the flush. The append then commits as usual.

@@ -1,8 +1,9 @@
 import { WaitEnd } from '../../common/async/index.js';
 import { assertCheckpoint, type Checkpoint, type Claim, fencedError, type Leadership } from '../../core/index.js';
-import type { Database } from './database.js';
+import { type CheckpointCall, checkpointCall } from './checkpoint-calls.js';
 import type { PostgresTopicLog } from './postgres.topic-log.js';
 import type { Session } from './session.js';
+import type { SharedTransactions } from './shared-transactions.js';
 
 /** An acquired row of `claims`. */
 export interface Grant {
@@ -64,7 +65,7 @@ export class PostgresClaim extends Lease implements Claim {
     grant: Grant,
     private readonly dispatcher: string,
     readonly log: PostgresTopicLog,
-    private readonly database: Database,
+    private readonly commits: SharedTransactions<CheckpointCall>,
   ) {
     super(grant, fencedError(dispatcher, log.topic));
   }
@@ -82,13 +83,12 @@ export class PostgresClaim extends Lease implements Claim {
   async commit(checkpoint: Checkpoint): Promise<void> {
     assertCheckpoint(checkpoint);
     const { session, epoch } = this.grant;
-    const { nextOffset, state = null } = checkpoint;
+    const write = { ...checkpoint, topicId: this.log.id, dispatcher: this.dispatcher, epoch };
     while (this.isHeld() || (await this.confirm())) {
       const { term } = session;
       this.revision += 1;
-      const values = [this.log.id, this.dispatcher, epoch, this.revision, nextOffset, state];
-      const [row] = await this.database.query('SELECT commit_checkpoint($1, $2, $3, $4, $5, $6)', values);
-      if (row?.[0] === 't') return;
+      const [isStored] = await this.commits.run(checkpointCall({ ...write, revision: this.revision }));
+      if (isStored === 't') return;
       // The server also rejects a commit while the lease is expired, and the session may yet resume.
       if (session.isLive && session.term === term) break;
     }

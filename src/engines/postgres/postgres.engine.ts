@@ -20,6 +20,7 @@ import {
 } from '../../core/index.js';
 import { PublishRefusedError } from '../../message/index.js';
 import { ChangeFeed } from './change-feed.js';
+import { type CheckpointCall, combineCheckpoints } from './checkpoint-calls.js';
 import { Coordinator } from './coordinator.js';
 import { Database, type EngineLogger } from './database.js';
 import { Group, ROLE_PREFIX } from './group.js';
@@ -28,6 +29,7 @@ import type { PostgresOptions } from './postgres.options.js';
 import { PostgresStaging } from './postgres.staging.js';
 import type { PostgresTopicLog } from './postgres.topic-log.js';
 import { inspectSchema, prepareSchema, unfinishedMigration } from './schema/index.js';
+import { SharedTransactions } from './shared-transactions.js';
 
 /** The engine on PostgreSQL. Any number of nodes share one schema. docs/internals/postgres-engine.md explains it. */
 export class PostgresEngine implements Engine {
@@ -36,6 +38,7 @@ export class PostgresEngine implements Engine {
   private readonly database: Database;
   private readonly feed: ChangeFeed;
   private readonly coordinator: Coordinator;
+  private readonly commits: SharedTransactions<CheckpointCall>;
   private readonly topicListeners: Listeners<[TopicLog]>;
   private isOpen = false;
   private closing: Promise<void> | undefined;
@@ -56,6 +59,7 @@ export class PostgresEngine implements Engine {
       serverChanged: () => this.coordinator.session.end(),
     });
     this.coordinator = new Coordinator(this.database, this.feed.topics, logger);
+    this.commits = new SharedTransactions(this.database, combineCheckpoints);
     this.staging = new PostgresStaging(this.feed, this);
   }
 
@@ -118,7 +122,7 @@ export class PostgresEngine implements Engine {
     for (const pattern of patterns) TopicPattern.of(pattern);
     return this.coordinator.join(
       new Group(dispatcher, patterns, (grant, log) => {
-        const lease = new PostgresClaim(grant, dispatcher, log as PostgresTopicLog, this.database);
+        const lease = new PostgresClaim(grant, dispatcher, log as PostgresTopicLog, this.commits);
         return { lease, handOver: () => onClaim(lease) };
       }),
     );
@@ -192,6 +196,7 @@ export class PostgresEngine implements Engine {
   private async shutDown(): Promise<void> {
     await Promise.all([this.feed.control.close(), this.staging.stop()]);
     await this.coordinator.close();
+    await Promise.all([this.feed.appends.idle(), this.commits.idle()]);
     // The database is marked as closed first, so that no call starts that would wait for the feed.
     await Promise.all([this.database.close(), this.feed.stop()]);
   }

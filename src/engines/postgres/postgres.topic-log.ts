@@ -16,6 +16,8 @@ import { offsetAt } from '../../message/index.js';
 import { type Database, type EngineLogger, writeFailure } from './database.js';
 import { appendStatement, type NewEntries, readEntries, withEarlyRelease } from './entries.js';
 import type { Row } from './pipeline.js';
+import type { AppendCall } from './append-calls.js';
+import type { SharedTransactions } from './shared-transactions.js';
 import type { StagedFloor } from './staged-floor.js';
 import type { StagedRows } from './staged-rows.js';
 
@@ -23,6 +25,7 @@ import type { StagedRows } from './staged-rows.js';
 export interface LogContext {
   readonly database: Database;
   readonly logger: EngineLogger;
+  readonly appends: SharedTransactions<AppendCall>;
   /** Brings all logs up to date. */
   refresh(): Promise<void>;
   /** Stops this node, because the database has lost what it has seen. @throws {MmmqError} IO, always */
@@ -106,21 +109,20 @@ export class PostgresTopicLog implements TopicLog {
       }
       const knownEnd = this.nextOffset;
       let checksums: readonly (number | undefined)[] = [];
-      const store = (staged?: NewEntries['staged']): Promise<Row[]> => {
-        const statement = appendStatement(this.id, {
-          payloads: sent.map((index) => payloads[index] as Payload),
-          ids,
-          checkedTo: idCheck?.checkedTo,
-          staged,
-        });
+      const entries = { payloads: sent.map((index) => payloads[index] as Payload), ids, checkedTo: idCheck?.checkedTo };
+      const store = async (staged?: NewEntries['staged']): Promise<Row> => {
+        const { database, appends } = this.context;
+        const { id: topicId, isContended: releasesEarly } = this;
+        const statement = appendStatement(topicId, { ...entries, staged });
         checksums = statement.checksums;
-        const { database } = this.context;
-        const { schema } = database.options;
-        const statements = this.isContended ? withEarlyRelease(schema, this.id, statement) : [statement];
-        return database.transaction(statements, statement);
+        const { bytes } = statement;
+        const alone = releasesEarly ? withEarlyRelease(database.options.schema, topicId, statement) : [statement];
+        // The deletion of staged rows can wait for a lock, which a shared transaction must not.
+        if (staged !== undefined) return (await database.transaction(alone, { bytes }))[0] as Row;
+        return appends.run({ ...entries, topicId, bytes, alone, checksums, releasesEarly });
       };
       const stagedRows = this.context.staged.get(this.topic);
-      const [[start, position, raced]] = (await (stagedRows?.append(ids, store) ?? store())) as [Row];
+      const [start, position, raced] = await (stagedRows?.append(ids, store) ?? store());
       // A snapshot of a whole machine brings back old data with the same incarnation.
       if (Number(start) < knownEnd) this.context.lost(`messages of topic ${this.topic}`);
       for (const place of raced?.match(/\d+/g) ?? []) voided.add(sent[Number(place) - 1] as number);
