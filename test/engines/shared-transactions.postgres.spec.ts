@@ -11,6 +11,7 @@ import { PostgresServer } from '../support/postgres-server.js';
 const TOPICS = ['t0', 't1', 't2', 't3', 't4', 't5', 't6', 't7'];
 /** Such a node polls only when a test asks it to, and a wait for a lock outlasts the test. */
 const QUIET = { leaseMs: 600_000, pollIntervalMs: 600_000, timeoutMs: 600_000 };
+const ALL = { maxCount: 1000, maxBytes: 1e7 };
 
 let server: PostgresServer;
 let url: string;
@@ -229,5 +230,63 @@ describe('the checkpoints of eight topics', () => {
     expect(outcomes.splice(2, 1)).toMatchObject([{ reason: { code } }]);
     expect(outcomes.map(({ status }) => status)).toEqual(TOPICS.slice(1).map(() => 'fulfilled'));
     expect(await loadAll(claims.toSpliced(2, 1))).toEqual(checkpoints.toSpliced(2, 1));
+  });
+});
+
+describe('the poll', () => {
+  /** A reader that has read the one entry of each topic. */
+  async function readerAndWriter() {
+    const [reader, writer] = [await node(), await node()];
+    await Promise.all(appendToAll(writer.logs, 'first'));
+    await reader.engine.refresh();
+    await textsOf(reader.logs);
+    transactions.mockClear();
+    return { reader, writer };
+  }
+  const read = async (log, offset: number, limits = ALL) =>
+    (await log.read(offset, limits)).map(({ payload }) => payload?.toString());
+
+  it('brings the new entries, so that a message to each of eight topics takes two transactions in all', async () => {
+    const { reader, writer } = await readerAndWriter();
+    const claims = await claimsOf(reader);
+    transactions.mockClear();
+    for (const offset of [1, 2, 3]) {
+      await Promise.all(appendToAll(writer.logs, `m${offset}`));
+      await reader.engine.refresh();
+      const texts = await Promise.all(reader.logs.map((log) => read(log, offset)));
+      expect(texts).toEqual(TOPICS.map((topic) => [`${topic} m${offset}`]));
+      await Promise.all(claims.map((claim) => claim.commit({ nextOffset: offset + 1 })));
+    }
+    const texts = transactions.mock.calls.map(([[{ text }]]) => text);
+    const kinds = texts.flatMap((text) => /append|commit_checkpoint|read_entries/.exec(text) ?? []);
+    expect(kinds).toEqual([1, 2, 3].flatMap(() => ['append', 'commit_checkpoint']));
+  });
+
+  it('keeps unread entries, and a read of them observes its limits and the checksums', async () => {
+    const { reader, writer } = await readerAndWriter();
+    await writer.logs[0].append(bytes('aa', 'bb'));
+    await reader.engine.refresh();
+    await writer.logs[0].append(bytes('cc', 'dd'));
+    await sql(url, `UPDATE ${schema}.messages SET payload = 'x' WHERE log_offset = 4`);
+    await reader.engine.refresh();
+    const [log] = reader.logs;
+    expect(await read(log, 1, { ...ALL, maxCount: 2 })).toEqual(['aa', 'bb']);
+    expect(await read(log, 3, { ...ALL, maxBytes: 1 })).toHaveLength(1);
+    expect(await read(log, 3)).toEqual(['cc', undefined]);
+    expect(countOf('read_entries(')).toBe(0);
+  });
+
+  it.each([
+    ['that are large', [['x'.repeat(40_000)]]],
+    ['beyond the memory of their topic', [1, 2, 3].map(() => ['x'.repeat(30_000)])],
+    ['for a reader that is far behind', [Array.from({ length: 101 }, () => 'x'), ['y']]],
+  ])('brings no entries %s', async (_, appends) => {
+    const { reader, writer } = await readerAndWriter();
+    for (const texts of appends) {
+      await writer.logs[0].append(bytes(...texts));
+      await reader.engine.refresh();
+    }
+    expect(await read(reader.logs[0], 1)).toEqual(appends.flat());
+    expect(countOf('read_entries(')).toBe(1);
   });
 });

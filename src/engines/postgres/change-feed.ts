@@ -5,6 +5,7 @@ import { ErrorCode, isInternalLog, MmmqError } from '../../core/index.js';
 import { type Database, type EngineLogger, standbyBarrier } from './database.js';
 import { ALL_TOPICS_BYTES, compareHistory } from './history.js';
 import type { Row, Statement } from './pipeline.js';
+import { NEW_ENTRIES, PolledEntries } from './polled-entries.js';
 import { changeOf, PostgresControlStore } from './postgres.control-store.js';
 import { type LogContext, PostgresTopicLog } from './postgres.topic-log.js';
 import { type AppendCall, combineAppends } from './append-calls.js';
@@ -43,6 +44,7 @@ const SET_STAGED_FLOOR = "SELECT set_config('mmmq.staged_floor', $1, true)";
 export class ChangeFeed implements LogContext {
   readonly control: PostgresControlStore;
   readonly appends: SharedTransactions<AppendCall>;
+  readonly polled: PolledEntries = new PolledEntries();
   readonly staged: Map<string, StagedRows> = new Map();
   readonly stagedFloor: StagedFloor;
   /** Topics and internal logs by name. */
@@ -102,11 +104,12 @@ export class ChangeFeed implements LogContext {
     if (database.isAbandoned) database.assertAvailable();
     const since = this.control.version;
     const statement = {
-      text: `SELECT *, CASE o_kind WHEN 'cluster' THEN ${database.incarnationSql} WHEN 'topic' THEN
+      text: `SELECT *, ${NEW_ENTRIES},
+        CASE o_kind WHEN 'cluster' THEN ${database.incarnationSql} WHEN 'topic' THEN
           (SELECT checksum::text FROM messages WHERE topic_id = o_1::integer AND log_offset = o_3 - 1) END,
         pg_backend_pid(), ${HAS_SYNCHRONOUS_STANDBY}
       FROM changes($1, $2)`,
-      values: [isFull ? null : this.snapshot, since],
+      values: [isFull ? null : this.snapshot, since, ...this.polled.forPoll()],
     };
     if (isFull) this.stagedFloor.reset();
     const floor = this.stagedFloor.forPoll();
@@ -153,13 +156,14 @@ export class ChangeFeed implements LogContext {
   private applyTopics(rows: readonly Row[]): boolean {
     const added: PostgresTopicLog[] = [];
     let hasGrown = false;
-    for (const [, name, , id, firstOffset, nextOffset, firstPosition, nextPosition, checksum] of rows) {
+    for (const [, name, , id, firstOffset, nextOffset, firstPosition, nextPosition, entries, checksum] of rows) {
       let log = this.logs.get(name as string);
       if (log === undefined) {
         log = new PostgresTopicLog(Number(id), name as string, this);
         this.logs.set(log.topic, log);
         if (!isInternalLog(log.topic)) added.push(log);
       }
+      if (typeof entries === 'string') this.polled.add(log, entries);
       const first = { offset: Number(firstOffset), position: Number(firstPosition) };
       const next = { offset: Number(nextOffset), position: Number(nextPosition) };
       if (log.advance(first, checksum === null ? next : { ...next, checksum: Number(checksum) })) hasGrown = true;

@@ -17,6 +17,7 @@ import { type Database, type EngineLogger, writeFailure } from './database.js';
 import { appendStatement, type NewEntries, readEntries, withEarlyRelease } from './entries.js';
 import type { Row } from './pipeline.js';
 import type { AppendCall } from './append-calls.js';
+import type { PolledEntries } from './polled-entries.js';
 import type { SharedTransactions } from './shared-transactions.js';
 import type { StagedFloor } from './staged-floor.js';
 import type { StagedRows } from './staged-rows.js';
@@ -26,6 +27,7 @@ export interface LogContext {
   readonly database: Database;
   readonly logger: EngineLogger;
   readonly appends: SharedTransactions<AppendCall>;
+  readonly polled: PolledEntries;
   /** Brings all logs up to date. */
   refresh(): Promise<void>;
   /** Stops this node, because the database has lost what it has seen. @throws {MmmqError} IO, always */
@@ -141,8 +143,14 @@ export class PostgresTopicLog implements TopicLog {
   async read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
     this.assertNotTrimmed(offset);
     if (offset >= this.nextOffset) return [];
-    const entries = await readEntries(this.context.database, this.id, offset, this.nextOffset, limits);
-    if (entries.length > 0) return entries;
+    const { database, polled } = this.context;
+    database.assertAvailable();
+    const entries =
+      polled.read(this, offset, limits) ?? (await readEntries(database, this.id, offset, this.nextOffset, limits));
+    if (entries.length > 0) {
+      polled.onRead(this, offset + entries.length);
+      return entries;
+    }
     await this.refresh();
     this.assertNotTrimmed(offset);
     return [{ offset, corruption: 'its row is missing from the table messages' }];
