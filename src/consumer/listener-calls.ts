@@ -1,4 +1,4 @@
-import { type Clock, Semaphore, WaitEnd } from '../common/async/index.js';
+import { type Clock, isSliceOver, nextCallTurn, Semaphore, WaitEnd } from '../common/async/index.js';
 import { CallDeadline } from './call-deadline.js';
 import { CallSlots } from './call-slots.js';
 import type { ConsumerLog } from './consumer-log.js';
@@ -108,6 +108,7 @@ export class ListenerCalls {
     if (ended.aborted) return this.release(call);
     call.slot = this.slots.request(delivery.dispatcher, delivery.topic);
     if (call.slot.granted !== undefined) await call.slot.granted;
+    if (isSliceOver()) await nextCallTurn();
     if (call.verdict !== undefined) return;
 
     const verdict = await this.execute(call);

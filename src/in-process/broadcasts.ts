@@ -1,8 +1,7 @@
-// Jest's fake timers replace the global function, which would stop all broadcasts.
-import { setImmediate } from 'node:timers/promises';
 import { Logger } from '@nestjs/common';
 import {
   backoffMs,
+  nextCallTurn,
   Semaphore,
   startBackground,
   systemClock,
@@ -92,8 +91,6 @@ export class Broadcasts {
   /** Never throws. */
   private async catchUp(reader: Reader): Promise<void> {
     for (let failures = 0; this.hasWork(reader);) {
-      // A listener that publishes to its own topic must not starve the process.
-      await setImmediate();
       try {
         await reader.permits.run(() => this.deliverSome(reader));
         failures = 0;
@@ -121,6 +118,8 @@ export class Broadcasts {
     });
     // It never aborts. The endpoint ends its own calls at shutdown, after the grace period.
     const { signal } = new AbortController();
+    // A listener that publishes to its own topic must not starve the process.
+    await nextCallTurn();
     for (const entry of entries) {
       if (!this.hasWork(reader)) return;
       await this.deliver(reader, entry, signal);

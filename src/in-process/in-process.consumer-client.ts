@@ -1,14 +1,16 @@
-// Jest's fake timers replace the global function, which would stop all deliveries.
-import { setImmediate } from 'node:timers/promises';
 import { FailureReason, type ParsedBody, PLAIN_ACK, withCallFailure } from '../broker/dispatcher/index.js';
-import { type Clock, startBackground } from '../common/async/index.js';
+import { type Clock, nextCallTurn, startBackground } from '../common/async/index.js';
 import type { ConsumerEndpoint } from '../consumer/index.js';
 import type { ConsumerClient, ConsumerReply, ConsumerRequest } from '../core/index.js';
 
 const ACK_TEXT = PLAIN_ACK.toString();
 const ACK: ConsumerReply = { kind: 'answer', status: 200, body: PLAIN_ACK, isLocal: true };
 
-type LocalRequest = ConsumerRequest & { readonly parsed?: ParsedBody | undefined };
+export interface LocalRequest extends ConsumerRequest {
+  readonly parsed?: ParsedBody | undefined;
+  /** Whether the sender has just waited for `nextCallTurn`. */
+  readonly hasTurn?: boolean | undefined;
+}
 
 /**
  * A `ConsumerClient` that calls a consumer in the same process. An attempt lasts as long as the listener's call. The
@@ -17,8 +19,6 @@ type LocalRequest = ConsumerRequest & { readonly parsed?: ParsedBody | undefined
 export class InProcessConsumerClient implements ConsumerClient {
   /** Listeners run in the context in which the application started, whatever has caused the delivery. */
   private readonly inStartupContext = startBackground();
-  /** Shared by the requests of one turn of the event loop. */
-  private nextTurn: Promise<void> | undefined;
 
   constructor(
     private readonly endpoint: Pick<ConsumerEndpoint, 'deliverLocally'>,
@@ -34,7 +34,7 @@ export class InProcessConsumerClient implements ConsumerClient {
   private async deliver(request: LocalRequest): Promise<ConsumerReply> {
     const { path, headers, body, parsed, maxAnswerBytes, signal } = request;
     // Yield like a real network, so that a listener that produces to its own topic forever cannot starve the process.
-    await (this.nextTurn ??= setImmediate().then(() => (this.nextTurn = undefined)));
+    if (request.hasTurn !== true) await nextCallTurn();
     try {
       const isBatch = path.endsWith('/batch');
       // A client in between may have replaced the body.

@@ -1,8 +1,8 @@
 import { FailureReason } from '../broker/dispatcher/index.js';
 import type { Clock } from '../common/async/index.js';
 import type { ConsumerEndpoint } from '../consumer/index.js';
-import { type ConsumerReply, type ConsumerRequest, type DeliveryTarget, LOCAL_TARGET } from '../core/index.js';
-import { InProcessConsumerClient } from '../in-process/index.js';
+import { type ConsumerReply, type DeliveryTarget, LOCAL_TARGET } from '../core/index.js';
+import { InProcessConsumerClient, type LocalRequest } from '../in-process/index.js';
 import type { DeadLetter } from '../message/index.js';
 
 /** With this reason, an attempt never makes a dead letter under `maxAttempts`. */
@@ -12,6 +12,7 @@ const STOPPING: ConsumerReply = { kind: 'failure', reason: FailureReason.stoppin
 export class LocalConsumerClient extends InProcessConsumerClient {
   private endWait: (() => void) | undefined;
   private readonly started = new Promise<void>((resolve) => (this.endWait = resolve));
+  private isStarted = false;
   private isClosed = false;
 
   constructor(
@@ -27,10 +28,13 @@ export class LocalConsumerClient extends InProcessConsumerClient {
 
   /** Lets deliveries through. Until then they wait, and their timeouts do not run. */
   start(): void {
+    this.isStarted = true;
     this.endWait?.();
   }
 
-  override async post(request: ConsumerRequest): Promise<ConsumerReply> {
+  override async post(given: LocalRequest): Promise<ConsumerReply> {
+    // All requests that have waited for the start would otherwise begin together.
+    const request = this.isStarted ? given : { ...given, hasTurn: false };
     await this.started;
     if (this.isClosed || request.signal.aborted) return STOPPING;
     const reply = await super.post(request);

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { FailureReason } from '../broker/dispatcher/index.js';
-import { systemClock, unreferencedClock, WaitEnd } from '../common/async/index.js';
+import { nextCallTurn, systemClock, unreferencedClock, WaitEnd } from '../common/async/index.js';
 import type { ConsumerEndpoint } from '../consumer/index.js';
 import type { ConsumerReply, ConsumerRequest } from '../core/index.js';
 import { InProcessConsumerClient } from '../in-process/index.js';
@@ -84,9 +84,9 @@ export class TestingConsumerClient extends InProcessConsumerClient {
         return { kind: 'failure', reason: 'connection refused (ECONNREFUSED)' };
       case 'timeout': {
         const disconnected = new AbortController();
-        const late = super.post({ ...request, signal: disconnected.signal });
-        // The listener starts in the next turn of the event loop, but perhaps after this function's place in it.
-        await setImmediate();
+        await nextCallTurn();
+        const late = super.post({ ...request, hasTurn: true, signal: disconnected.signal });
+        // The listener has started by the next turn of the event loop.
         await setImmediate();
         disconnected.abort(new Error('the dispatcher closed the connection'));
         await late;

@@ -1,12 +1,13 @@
-import type { Clock, RunningCalls, WaitSignal } from '../../common/async/index.js';
-import type {
-  Claim,
-  DeliveryTarget,
-  LogEntry,
-  ReadLimits,
-  ConsumerClient,
-  ConsumerReply,
-  ConsumerRequest,
+import { type Clock, nextCallTurn, type RunningCalls, type WaitSignal } from '../../common/async/index.js';
+import {
+  type Claim,
+  type ConsumerClient,
+  type ConsumerReply,
+  type ConsumerRequest,
+  type DeliveryTarget,
+  LOCAL_TARGET,
+  type LogEntry,
+  type ReadLimits,
 } from '../../core/index.js';
 import type { StoredMessage } from '../../message/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
@@ -135,7 +136,11 @@ export abstract class Sender {
     try {
       if (suspect === undefined) runningCalls = isolation.tryJoin() ?? (await isolation.join(stopping));
       else await suspect.isolate();
-      if (!claim.isHeld() && !(await claim.confirm?.())) throw new ClaimEnded();
+      // Other listeners may block the process while this one waits for its turn, so the claim is checked afterwards.
+      do {
+        if (!claim.isHeld() && !(await claim.confirm?.())) throw new ClaimEnded();
+        if (this.isLocal) await nextCallTurn();
+      } while (this.isLocal && !claim.isHeld());
       this.assertMaySend();
       const { count } = request;
       call = permits.beginCall();
@@ -172,6 +177,10 @@ export abstract class Sender {
     return [first, ...others];
   }
 
+  private get isLocal(): boolean {
+    return this.deps.dispatcher.host === LOCAL_TARGET;
+  }
+
   private async waitFor(pacer: Pacer, { count, expiresAt }: DeliveryRequest): Promise<void> {
     const { stopping, runtime } = this.deps;
     const maySend = await pacer.take(count, stopping, () => runtime.clock.now() >= expiresAt);
@@ -201,7 +210,19 @@ export abstract class Sender {
         index === 0 ? attempt - excused : this.sends.of(offset + index),
       ),
     );
-    const request = { host, path, headers, body, parsed, timeoutMs, maxAnswerBytes, detectsCrash: true, signal };
+    const hasTurn = this.isLocal;
+    const request = {
+      host,
+      path,
+      headers,
+      body,
+      parsed,
+      timeoutMs,
+      maxAnswerBytes,
+      detectsCrash: true,
+      hasTurn,
+      signal,
+    };
     return postSafely(client, request);
   }
 }

@@ -1,6 +1,7 @@
 export { type Background, inBackground, startBackground } from './background.js';
 export { backoffMs, type Backoff } from './backoff.js';
 export { ByteBudget } from './byte-budget.js';
+export { isSliceOver, nextCallTurn } from './call-turns.js';
 export { systemClock, unreferencedClock, type Clock, type WaitSignal } from './clock.js';
 export { CLOCK_SKEW_MS, ClockJumps, GAP_GRACE_MS, isClockJump, originOf, UNUSUAL_GAP_MS } from './clock-jumps.js';
 export { Coalescer } from './coalescer.js';
