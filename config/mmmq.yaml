@@ -315,6 +315,10 @@ mmmq:
   #     # # room.
   #     # # Must be an integer from 1 to 2048, at least the concurrency.
   #     # window: 1024
+  #     # # In topic order, milliseconds that a checkpoint may stay unsynced; a power failure repeats their
+  #     # # messages.
+  #     # # Must be an integer from 0 to 10000.
+  #     # checkpoint-sync-ms: 0
   #     # rate:
   #     #   # Maximum messages sent per second, resends included; without "rate" there is no limit.
   #     #   # Must be a number from 0.001 to 1000000.

@@ -15,6 +15,8 @@ export interface DispatcherRequest {
   /** The limit of attempts in flight on each node. */
   readonly concurrency?: number | undefined;
   readonly window?: number | undefined;
+  /** In topic order, how long a written checkpoint may wait for its sync. Default 0. */
+  readonly checkpointSyncMs?: number | undefined;
   readonly rate?: { readonly perSecond: number; readonly burst?: number | undefined } | undefined;
   readonly ttlMs?: number | undefined;
   readonly expired?: 'dead-letter' | 'drop' | undefined;

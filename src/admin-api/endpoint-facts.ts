@@ -16,7 +16,7 @@ const ORDERS: Readonly<Record<NonNullable<DispatcherRequest['order']>, string>> 
 /** Labels and texts for the optional settings that a dispatcher has, for the CLI and the console. */
 export function endpointFacts(settings: DispatcherRequest): (readonly [label: string, text: string])[] {
   const { maxAttempts, answer, body, headers = {}, signingSecrets = [], caSecret, proxy, filter } = settings;
-  const { order = 'topic', concurrency, window, rate, ttlMs, expired } = settings;
+  const { order = 'topic', concurrency, window, checkpointSyncMs = 0, rate, ttlMs, expired } = settings;
   const sent = Object.entries(headers).map(([name, value]) =>
     typeof value === 'string' ? name : `${name} (secret ${value.secret})`,
   );
@@ -25,6 +25,7 @@ export function endpointFacts(settings: DispatcherRequest): (readonly [label: st
     ['Order', ORDERS[order]],
     ['Concurrency', String(concurrency ?? '')],
     ['Window', String(window ?? '')],
+    ['Checkpoint sync', checkpointSyncMs > 0 && order === 'topic' ? `within ${checkpointSyncMs} ms` : ''],
     ['Rate', rate === undefined ? '' : `${rate.perSecond} per second, burst ${rate.burst ?? 1}`],
     ['Time to live', ttlMs === undefined ? '' : `${ttlMs / 1000} s`],
     ['Expired', expired === 'drop' ? 'dropped' : ''],

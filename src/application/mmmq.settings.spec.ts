@@ -2,6 +2,7 @@ import { inspect } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { Test } from '@nestjs/testing';
 import { MmmqModule, type MmmqModuleAsyncOptions, type MmmqOptions } from '../index.js';
+import { localSettings } from '../local/index.js';
 import { withMemoryStorage } from '../testing/index.js';
 import { mmmqSettings } from './mmmq.settings.js';
 
@@ -19,6 +20,21 @@ async function refusalOf(options: unknown, method: 'forRoot' | 'forRootAsync' = 
 }
 
 const brokerOf = (options: MmmqOptions) => mmmqSettings(options, 'test').local.broker;
+
+describe('the option checkpointSyncMs', () => {
+  it.each([
+    [undefined, 100],
+    [0, 0],
+    [500, 500],
+  ])('given as %s is %i for every listener', (checkpointSyncMs, expected) => {
+    const { local } = mmmqSettings({ events: { delivery: { checkpointSyncMs } } }, 'test');
+    expect(local.delivery.checkpointSyncMs).toBe(expected);
+  });
+
+  it('has no default in LocalModule', () => {
+    expect(localSettings({}, 'test').delivery.checkpointSyncMs).toBeUndefined();
+  });
+});
 
 describe('the option store', () => {
   it.each([

@@ -44,6 +44,9 @@ const CONSOLE = ['auth', 'guards', 'devSignIn', 'path', 'decorators', 'imports',
 const EVENTS = `delivery listeners consumer producer retention schedules shutdownGraceMs segment message batch pending
   topics delay secrets path decorators`.split(/\s+/);
 
+/** One sync then serves the messages of a tenth of a second, and a power failure repeats no more than those. */
+const CHECKPOINT_SYNC_MS = 100;
+
 /** The producer's validation requires one. Nothing connects to it. */
 const ANY_URL = 'http://local.invalid';
 
@@ -84,7 +87,8 @@ export function mmmqSettings(options: MmmqOptions, origin: string): MmmqSettings
   const local = withStoreSpelling(validated, options);
   inUserSpelling(inside('events.consumer'), origin, () => consumerSettings(events.consumer ?? {}, origin));
   inUserSpelling(inside('events.producer'), origin, () => producerSettings({ ...events.producer, broker: ANY_URL }));
-  return { origin, local, jobs, console: options.console || undefined, onError };
+  const delivery = { ...local.delivery, checkpointSyncMs: local.delivery.checkpointSyncMs ?? CHECKPOINT_SYNC_MS };
+  return { origin, local: { ...local, delivery }, jobs, console: options.console || undefined, onError };
 }
 
 /**

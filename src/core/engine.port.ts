@@ -76,8 +76,8 @@ export interface Engine {
   /** The live nodes, including this one, and what each holds. */
   nodes(): Promise<readonly EngineNode[]>;
   /**
-   * The durable checkpoints of all dispatchers, defined or not, in one topic or in all, including every commit that any
-   * node has finished. The file engine reads no disk for it.
+   * The checkpoints of all dispatchers, defined or not, in one topic or in all, including every commit that any node
+   * has finished, also with {@link Claim.commitUnsynced}. The file engine reads no disk for it.
    */
   checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]>;
   /** Durably removes a dispatcher's checkpoints in one topic or in all. It must hold no claim there. Idempotent. */
@@ -161,7 +161,8 @@ export interface TopicLog {
   /**
    * Deletes entries below `offset`, possibly fewer: the file engine deletes whole segments. If `offset` lies inside the
    * last segment, it starts a new one, so that a later call can delete it. `trim(nextOffset)` deletes everything, and
-   * offsets continue. Safe beside appends and reads.
+   * offsets continue. Safe beside appends and reads. The topic's unsynced checkpoints become durable no later than the
+   * deletion, even those of a process that was killed.
    * @returns the number of bytes deleted
    */
   trim(offset: number): Promise<number>;
@@ -267,6 +268,13 @@ export interface Claim {
    *   checkpoint is stored, and the caller may retry.
    */
   commit(checkpoint: Checkpoint): Promise<void>;
+  /**
+   * Like {@link commit}, but it need not wait for the disk. Every node sees the checkpoint, and it outlives a killed
+   * process. A power failure or a database crash may bring back an earlier one, but none before the last durable one.
+   * The holder makes it durable with a later `commit`. It uses this only to move forwards, and without state.
+   * @returns false if the engine has made the checkpoint durable anyway
+   */
+  commitUnsynced?(checkpoint: Checkpoint): Promise<boolean>;
   /** Ends the claim. Unless it was revoked, this node does not get it again before it joins again. Idempotent. */
   release(): void;
 }

@@ -120,6 +120,7 @@ const DELIVERY = [
   'order',
   'concurrency',
   'window',
+  'checkpointSyncMs',
   'rate',
   'ttlMs',
   'expired',

@@ -248,6 +248,19 @@ export function describeEngine(subject: EngineUnderTest): void {
         expect(await (await claimOn(engine)).load()).toEqual({ nextOffset: 3 });
       });
 
+      it('show an unsynced commit at once, and fence it like any other', async () => {
+        const claim = await claimOn(engine);
+        const commit = (nextOffset: number) => claim.commitUnsynced?.({ nextOffset }) ?? claim.commit({ nextOffset });
+        await claim.load();
+        await commit(7);
+        expect([await checkpointsOf(engine), await claim.load()]).toEqual([['d t 7'], { nextOffset: 7 }]);
+        await claim.commit({ nextOffset: 7 });
+        claim.release();
+        await expect(commit(8)).rejects.toMatchObject({ code: ErrorCode.FENCED });
+        await restart();
+        expect(await checkpointsOf(engine)).toEqual(['d t 7']);
+      });
+
       it.each([0, 1, CHECKPOINT_STATE_MAX_BYTES])('store a state of %i bytes with the offset', async (bytes) => {
         const claim = await claimOn(engine);
         for (const fill of [1, 2, 3]) await claim.commit({ nextOffset: 4, state: Buffer.alloc(bytes, fill) });

@@ -13,7 +13,8 @@ import type { Message } from '../../src/message/index.js';
  * 3. The log is in submission order. Only messages that were rejected or interrupted by a crash are missing.
  * 4. A message exposed at an offset never changes, and the message count never decreases.
  * 5. The files conform to the storage format, to the last byte.
- * 6. A checkpoint lies between the last completed commit and the first message without a verdict.
+ * 6. A checkpoint lies between the last synced commit and the first message without a verdict, and never among trimmed
+ *    messages.
  * 7. When idle, every message has reached every dispatcher or its dead-letter topic. A message is sent only after the
  *    previous one has a verdict and is committed, or in the same batch. A batch starts at the first uncommitted
  *    message.
@@ -70,6 +71,8 @@ export class Oracle {
    * process knows the committed offset.
    */
   private readonly sent = new Map<string, number>();
+  /** The last commit of this process, synced or not, by dispatcher and topic. */
+  private readonly written = new Map<string, number>();
   /** A trim that fails may leave files below the marker until the next trim or startup. */
   private hasFailedTrim = false;
   private process = 0;
@@ -94,6 +97,7 @@ export class Oracle {
     for (const [key, { verdicts, committed }] of this.deliveries)
       copy.deliveries.set(key, { verdicts: new Set(verdicts), committed });
     for (const [key, offset] of this.sent) copy.sent.set(key, offset);
+    for (const [key, offset] of this.written) copy.written.set(key, offset);
     return copy;
   }
 
@@ -118,6 +122,7 @@ export class Oracle {
   started(): void {
     this.process += 1;
     this.sent.clear();
+    this.written.clear();
     this.hasFailedTrim = false;
   }
 
@@ -186,13 +191,13 @@ export class Oracle {
   /** Records that a message, or a batch starting at the offset, is sent to a consumer. */
   delivering(dispatcher: string, topic: string, offset: number, payloads: readonly Buffer[]): void {
     for (const [index, payload] of payloads.entries()) this.shown(topic, offset + index, payload);
-    const { committed } = this.delivery(dispatcher, topic);
+    const key = `${dispatcher} ${topic}`;
+    const committed = this.written.get(key) ?? this.delivery(dispatcher, topic).committed;
     const next = this.firstWithoutVerdict(dispatcher, topic);
     if (offset > next)
       throw new Violation(`${dispatcher} was sent offset ${offset} of ${topic}, but ${next} has no verdict`);
     if (offset < committed)
       throw new Violation(`${dispatcher} was sent offset ${offset} of ${topic}, but ${committed} is committed`);
-    const key = `${dispatcher} ${topic}`;
     if (offset > committed && offset > (this.sent.get(key) ?? offset)) {
       throw new Violation(`${dispatcher} was sent offset ${offset} of ${topic} before the previous one was committed`);
     }
@@ -203,8 +208,9 @@ export class Oracle {
     this.delivery(dispatcher, topic).verdicts.add(offset);
   }
 
-  committed(dispatcher: string, topic: string, nextOffset: number): void {
-    this.delivery(dispatcher, topic).committed = nextOffset;
+  committed(dispatcher: string, topic: string, nextOffset: number, isUnsynced = false): void {
+    this.written.set(`${dispatcher} ${topic}`, nextOffset);
+    if (!isUnsynced) this.delivery(dispatcher, topic).committed = nextOffset;
   }
 
   /** Checks every message of every topic. */
@@ -279,6 +285,7 @@ export class Oracle {
       const [, topic = '', offset] = /([^/]+)\/(\d{19})\.first$/.exec(path) ?? [];
       if (offset !== undefined) nextOffsets.set(topic, Number(offset));
     }
+    const firstOffsets = new Map(nextOffsets);
     const files = new Map(allFiles);
     for (const path of allFiles.keys()) {
       const [, topic = '', offset] = /([^/]+)\/(\d{19})\.\w+$/.exec(path) ?? [];
@@ -311,14 +318,16 @@ export class Oracle {
       const count = nextOffsets.get(topic) ?? 0;
       if (count < visible) throw new Violation(`the files of ${topic} end at ${count}, but it had ${visible} messages`);
     }
-    this.checkCheckpoints(files);
+    this.checkCheckpoints(files, firstOffsets);
   }
 
-  private checkCheckpoints(files: ReadonlyMap<string, Buffer>): void {
+  private checkCheckpoints(files: ReadonlyMap<string, Buffer>, firstOffsets: ReadonlyMap<string, number>): void {
     for (const [key, { committed }] of this.deliveries) {
       const [dispatcher = '', topic = ''] = key.split(' ');
       const bytes = files.get(`${this.rootDir}/${topic}/checkpoints/${dispatcher}.checkpoint`);
       const offset = bytes?.length === 8 ? Number(bytes.readBigInt64BE(0)) : 0;
+      if (offset < (firstOffsets.get(topic) ?? 0))
+        throw new Violation(`the checkpoint of ${dispatcher} in ${topic} is ${offset}, which was trimmed`);
       const limit = this.firstWithoutVerdict(dispatcher, topic);
       if (offset < committed || offset > limit) {
         throw new Violation(

@@ -2,6 +2,7 @@ import { DispatcherWorker } from '../../src/broker/dispatcher/dispatcher-worker.
 import { WorkerState } from '../../src/broker/dispatcher/dispatcher-worker.state.js';
 import { newWorkerGroup } from '../../src/broker/dispatcher/worker-group.js';
 import type { FileEngine } from '../../src/engines/file/file-engine.js';
+import type { FileTopicLog } from '../../src/engines/file/file-topic-log.js';
 import { IdempotencyMemory, TopicQueue } from '../../src/broker/topic-queue/index.js';
 import { type Clock, type WaitSignal } from '../../src/common/async/index.js';
 import {
@@ -101,6 +102,7 @@ export interface SimulatedBrokerOptions {
   readonly dispatchers: readonly string[];
   /** Maximum messages per request. Default: no batching. */
   readonly batchMaxMessages?: number;
+  readonly checkpointSyncMs?: number;
   readonly consumer: ConsumerBehaviour;
 }
 
@@ -118,6 +120,8 @@ export class SimulatedBroker {
   private readonly idempotencyMemory = new IdempotencyMemory(Infinity);
   /** Delivery attempts by dispatcher, topic and offset. */
   private readonly attempts = new Map<string, number>();
+  /** The claims whose last commit is unsynced. */
+  private readonly unsynced = new Set<Claim>();
   private isDispatching = false;
   private violation: unknown;
 
@@ -159,6 +163,7 @@ export class SimulatedBroker {
   }
 
   get isIdle(): boolean {
+    if (this.unsynced.size > 0) return false;
     return this.workers.every(
       ({ subscription: { state, nextOffset, topic } }) =>
         state === WorkerState.IDLE && nextOffset === this.logs.get(topic)?.nextOffset,
@@ -250,11 +255,19 @@ export class SimulatedBroker {
 
   private subscribe(queue: TopicQueue): void {
     if (isDeadLetterTopic(queue.topic)) return;
-    const { dispatchers, batchMaxMessages: maxMessages } = this.options;
+    const { dispatchers, batchMaxMessages: maxMessages, checkpointSyncMs } = this.options;
     const batch = maxMessages === undefined ? undefined : { maxMessages, maxBytes: 1024 * 1024 };
     for (const name of dispatchers) {
       const worker = new DispatcherWorker(
-        { name, host: HOST, timeoutMs: 1_000, maxResends: 1, backoff: { initialMs: 10, maxMs: 100 }, batch },
+        {
+          name,
+          host: HOST,
+          timeoutMs: 1_000,
+          maxResends: 1,
+          backoff: { initialMs: 10, maxMs: 100 },
+          batch,
+          checkpointSyncMs,
+        },
         { topicQueue: queue, claim: this.watchedClaim(queue.topic, name) },
         { post: (request) => this.post(name, request), close: () => Promise.resolve() },
         {
@@ -277,13 +290,22 @@ export class SimulatedBroker {
 
   /** A claim whose commits are reported to the oracle. */
   private watchedClaim(topic: string, dispatcher: string): Claim {
-    const claim = claimOn(this.logs.get(topic) as TopicLog, dispatcher);
+    const log = this.logs.get(topic) as FileTopicLog;
+    const claim = claimOn(log, dispatcher);
+    const report = (nextOffset: number, isUnsynced: boolean): boolean => {
+      if (isUnsynced) this.unsynced.add(claim);
+      else this.unsynced.delete(claim);
+      this.oracle.committed(dispatcher, topic, nextOffset, isUnsynced);
+      return isUnsynced;
+    };
     return {
       ...claim,
       commit: async (checkpoint) => {
         await claim.commit(checkpoint);
-        this.oracle.committed(dispatcher, topic, checkpoint.nextOffset);
+        report(checkpoint.nextOffset, false);
       },
+      commitUnsynced: async (checkpoint) =>
+        report(checkpoint.nextOffset, await log.checkpoints.commit(dispatcher, checkpoint, true)),
     };
   }
 

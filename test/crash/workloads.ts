@@ -11,6 +11,7 @@ export interface Workload {
   readonly dispatchers: readonly string[];
   /** Maximum messages per request. Default: no batching. */
   readonly batchMaxMessages?: number;
+  readonly checkpointSyncMs?: number;
   readonly consumer: ConsumerBehaviour;
   /** Resolves when every producer has its responses. Rejected messages are resent only if they have an id. */
   run(broker: SimulatedBroker): Promise<void>;
@@ -273,6 +274,27 @@ export const WORKLOADS: readonly Workload[] = [
       }
       await broker.pause(LONG_MS);
       await broker.trim('order.created', 0);
+    },
+  },
+  {
+    ...plain,
+    name: 'syncing checkpoints later',
+    segmentMaxBytes: 400,
+    dispatchers: ['orders'],
+    checkpointSyncMs: 100,
+    consumer: (offset) => (offset === 4 ? 'reject' : 'ack'),
+    // The trim and the shutdown each find an unsynced checkpoint.
+    run: async (broker) => {
+      await produce(broker, 'order.created', 0, 4);
+      broker.dispatch();
+      await broker.pause(1);
+      await broker.trim('order.created', 0);
+      await produce(broker, 'order.created', 1, 2);
+      await broker.pause(1);
+    },
+    runAgain: async (broker) => {
+      broker.dispatch();
+      await produce(broker, 'order.created', 2, 2);
     },
   },
   {

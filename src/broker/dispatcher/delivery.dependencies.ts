@@ -21,6 +21,7 @@ export interface WorkerOptions extends Pick<
   | 'order'
   | 'concurrency'
   | 'window'
+  | 'checkpointSyncMs'
   | 'rate'
   | 'ttlMs'
   | 'expired'

@@ -90,7 +90,11 @@ export class DispatcherWorker extends TopicWorker {
   }
 
   protected ended(): Promise<void> | undefined {
-    return this.drained;
+    return this.drained?.then(() => this.delivery.deferredSync?.pending);
+  }
+
+  protected override get isSyncing(): boolean {
+    return this.delivery.deferredSync?.pending !== undefined;
   }
 
   private get isResting(): boolean {

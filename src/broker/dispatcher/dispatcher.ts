@@ -102,6 +102,8 @@ export class Dispatcher implements OnApplicationBootstrap {
   /** The limit of attempts in flight, over all topics. */
   readonly concurrency: number;
   readonly window: number | undefined;
+  /** Undefined or 0 if every checkpoint is synced before the next message. */
+  readonly checkpointSyncMs: number | undefined;
   readonly rate: DispatcherRate | undefined;
   readonly ttlMs: number | undefined;
   readonly expired: DispatcherSettings['expired'];
@@ -132,8 +134,8 @@ export class Dispatcher implements OnApplicationBootstrap {
   constructor(name: string, host: DeliveryTarget, patterns: readonly TopicPattern[], options: DispatcherOptions = {}) {
     const { timeoutMs, maxResends, backoff, batch, start, client, source = 'code' } = options;
     const { maxAttempts, maxCrashes, answer, body, headers, signingSecrets, caSecret, proxy, filter } = options;
-    const { order, concurrency, window, rate, ttlMs, expired, webhookId, job } = options;
-    const flow = { order, concurrency, window, rate, ttlMs, expired };
+    const { order, concurrency, window, checkpointSyncMs, rate, ttlMs, expired, webhookId, job } = options;
+    const flow = { order, concurrency, window, checkpointSyncMs, rate, ttlMs, expired };
     const delivery = { timeoutMs, maxResends, maxAttempts, maxCrashes, backoff, batch, start, filter, job, ...flow };
     const endpoint = { ...placeOf(host), answer, body, headers, signingSecrets, webhookId, caSecret, proxy };
     const definition = { name, patterns: patterns.map(String), ...delivery, ...endpoint };
@@ -151,6 +153,7 @@ export class Dispatcher implements OnApplicationBootstrap {
     this.order = settings.order ?? 'topic';
     this.concurrency = concurrencyOf(settings);
     this.window = settings.window;
+    this.checkpointSyncMs = settings.checkpointSyncMs;
     this.rate = settings.rate;
     this.ttlMs = settings.ttlMs;
     this.expired = settings.expired;

@@ -1,5 +1,6 @@
 import { deadLetterTopic, isDeadLetterTopic, isTrimmed, type Checkpoint } from '../../core/index.js';
 import { writeDeadLetter } from './dead-letter.writer.js';
+import { DeferredSync } from './deferred-sync.js';
 import type { DeliveryDependencies } from './delivery.dependencies.js';
 import { ClaimEnded, Stopped, Superseded } from './dispatcher.runtime.js';
 import { logPrefix, type Terms, termsOf } from './terms.js';
@@ -33,6 +34,8 @@ export interface AsLane {
 
 const SKIPPED = 'skipped by an operator';
 const EXPIRED = 'expired';
+/** After these, the sync may be deferred. A dead letter or a seek must not be taken back by a power failure. */
+const ROUTINE: ReadonlySet<Outcome> = new Set(['delivered', 'filtered', 'expired']);
 
 /**
  * The steps that move a dispatcher's checkpoint in one topic, in topic order. The worker chooses the next step.
@@ -47,6 +50,8 @@ export class TopicDelivery {
   nextOffset: number | undefined;
   /** Of the message at `nextOffset`. Undefined unless it has failed or is a suspect. */
   failures: Failures | undefined;
+  /** Lanes have none, because their order and their notes rely on a durable checkpoint. */
+  readonly deferredSync: DeferredSync | undefined;
 
   constructor(
     private readonly deps: DeliveryDependencies,
@@ -56,6 +61,7 @@ export class TopicDelivery {
   ) {
     this.counters = lane?.counters ?? newCounters();
     this.nextOffset = lane?.offset;
+    this.deferredSync = lane === undefined ? DeferredSync.of(deps) : undefined;
   }
 
   /** Reads the checkpoint, or creates it. */
@@ -206,16 +212,20 @@ export class TopicDelivery {
   }
 
   private async commit(nextOffset: number, outcome: Outcome): Promise<void> {
-    await this.retrier.forever(
-      'the commit failed',
-      () => this.lane?.commit() ?? this.deps.claim.commit({ nextOffset }),
-    );
+    await this.retrier.forever('the commit failed', () => this.store(nextOffset, outcome));
     if (outcome !== undefined) this.counters[outcome] += nextOffset - (this.nextOffset ?? 0);
     this.nextOffset = nextOffset;
     // A lane has ended its note before the commit. Here a note that is left is below the checkpoint, and is ignored.
     if (this.failures !== undefined && this.lane === undefined) void this.deps.retries.end([this.failures.offset]);
     this.failures = undefined;
     this.retrier.succeeded();
+  }
+
+  private store(nextOffset: number, outcome: Outcome): Promise<void> {
+    if (this.lane !== undefined) return this.lane.commit();
+    // The note of a message that has failed is deleted next, so the checkpoint must be past it for good.
+    const mayDefer = ROUTINE.has(outcome) && this.failures === undefined;
+    return this.deferredSync?.commit({ nextOffset }, mayDefer) ?? this.deps.claim.commit({ nextOffset });
   }
 
   private failuresOf(offset: number): Failures {

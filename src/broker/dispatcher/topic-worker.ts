@@ -45,7 +45,7 @@ export abstract class TopicWorker implements RetryingWorker {
   abstract readonly counters: Readonly<WorkerCounters>;
   abstract readonly status: WorkerStatus;
   protected abstract readonly state: WorkerState;
-  /** The durable checkpoint. Undefined until it has been read or created. */
+  /** The committed checkpoint. Undefined until it has been read or created. */
   protected abstract readonly nextOffset: number | undefined;
 
   get subscription(): Subscription {
@@ -105,7 +105,7 @@ export abstract class TopicWorker implements RetryingWorker {
    */
   async stop(): Promise<void> {
     this.end();
-    const isDone = this.state === WorkerState.STOPPED && this.deps.retries.written() === undefined;
+    const isDone = this.state === WorkerState.STOPPED && !this.isSyncing && this.deps.retries.written() === undefined;
     if (isDone || (await this.endedWithin(graceMsOf(this.deps.runtime)))) return;
     this.deps.group.aborting.abort();
     if (await this.endedWithin(ABORT_GRACE_MS)) return;
@@ -133,6 +133,11 @@ export abstract class TopicWorker implements RetryingWorker {
 
   /** Resolves when a stopping worker has nothing in flight. */
   protected abstract ended(): Promise<void> | undefined;
+
+  /** Whether its last commit has yet to be synced. */
+  protected get isSyncing(): boolean {
+    return false;
+  }
 
   protected get problem(): Problem | undefined {
     return this.retrier.problem;

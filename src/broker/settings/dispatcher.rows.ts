@@ -63,6 +63,12 @@ export const DISPATCHER_ROWS = {
     meaning: 'Maximum keys in progress per topic, unless the order is topic; a key that waits for a retry makes room',
     isOptIn: true,
   },
+  'mmmq.dispatchers[].checkpoint-sync-ms': {
+    default: 0,
+    rule: integer(0, 10_000),
+    meaning: 'In topic order, milliseconds that a checkpoint may stay unsynced; a power failure repeats their messages',
+    isOptIn: true,
+  },
   'mmmq.dispatchers[].rate.per-second': {
     rule: decimal(0.001, 1_000_000),
     meaning: 'Maximum messages sent per second, resends included; without "rate" there is no limit',

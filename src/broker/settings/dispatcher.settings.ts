@@ -137,6 +137,13 @@ export class DispatcherSettings {
   @OptionalChecked('mmmq.dispatchers[].window')
   readonly window?: number | undefined;
 
+  /**
+   * How long a written checkpoint may wait for its sync, in topic order: 0 to 10,000 ms. A power failure or a database
+   * crash repeats the messages of that time. Default 100 for the listeners of `MmmqModule`, otherwise 0.
+   */
+  @OptionalChecked('mmmq.dispatchers[].checkpoint-sync-ms')
+  readonly checkpointSyncMs?: number | undefined;
+
   /** If omitted, there is no rate limit. */
   @OptionalGroup(DispatcherRateSettings)
   readonly rate?: DispatcherRate | undefined;

@@ -85,7 +85,10 @@ export type EndpointOptions = Pick<
 >;
 
 /** The settings of a dispatcher that say how many messages it sends concurrently, and how fast. */
-export interface ConcurrencyOptions extends Pick<DispatcherSettings, 'order' | 'concurrency' | 'window'> {
+export interface ConcurrencyOptions extends Pick<
+  DispatcherSettings,
+  'order' | 'concurrency' | 'window' | 'checkpointSyncMs'
+> {
   /** Limits the messages sent per second, resends included. Default: no limit. */
   readonly rate?: (Pick<DispatcherRate, 'perSecond'> & DeepPartial<DispatcherRate>) | undefined;
 }

@@ -79,6 +79,7 @@ describe('the settings table', () => {
       'mmmq.dispatchers[].timeout-ms': 30_000,
       'mmmq.dispatchers[].max-resends': 3,
       'mmmq.dispatchers[].max-crashes': 5,
+      'mmmq.dispatchers[].checkpoint-sync-ms': 0,
       'mmmq.dispatchers[].backoff.initial-ms': 1000,
       'mmmq.dispatchers[].backoff.max-ms': 60_000,
       'mmmq.dispatchers[].batch.max-messages': undefined,

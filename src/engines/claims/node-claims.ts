@@ -36,7 +36,8 @@ export interface TableCalls {
 export interface ClaimStorage {
   logOf(topic: string): TopicLog;
   load(claim: HeldClaim): Promise<Checkpoint>;
-  commit(claim: HeldClaim, checkpoint: Checkpoint): Promise<void>;
+  /** @returns true if it has left the checkpoint unsynced */
+  commit(claim: HeldClaim, checkpoint: Checkpoint, maySkipSync: boolean): Promise<boolean | void>;
 }
 
 /** What a node tells a new table. */
@@ -252,11 +253,11 @@ export class HeldClaim implements Claim {
   }
 
   async commit(checkpoint: Checkpoint): Promise<void> {
-    const { nextOffset } = checkpoint;
-    this.assertNotEnded();
-    if (!this.#offsets.includes(nextOffset)) this.#offsets = [...this.#offsets, nextOffset];
-    await this.node.storage.commit(this, checkpoint);
-    this.#offsets = [nextOffset];
+    await this.#store(checkpoint, false);
+  }
+
+  commitUnsynced(checkpoint: Checkpoint): Promise<boolean> {
+    return this.#store(checkpoint, true);
   }
 
   release(): void {
@@ -265,5 +266,14 @@ export class HeldClaim implements Claim {
 
   assertNotEnded(): void {
     if (!this.node.has(this.serial)) throw fencedError(this.offer.group, this.topic);
+  }
+
+  async #store(checkpoint: Checkpoint, maySkipSync: boolean): Promise<boolean> {
+    const { nextOffset } = checkpoint;
+    this.assertNotEnded();
+    if (!this.#offsets.includes(nextOffset)) this.#offsets = [...this.#offsets, nextOffset];
+    const isUnsynced = await this.node.storage.commit(this, checkpoint, maySkipSync);
+    this.#offsets = [nextOffset];
+    return isUnsynced === true;
   }
 }

@@ -14,6 +14,7 @@ import { type Claim, ErrorCode, type IdCheck, type TopicLog } from '../../core/i
 import { Elector } from '../../ownership/elector.js';
 import { OwnerLink } from '../../ownership/owner-link.js';
 import { SharedConnection } from '../../queues/connection/index.js';
+import { CheckpointStore, TopicCheckpoints } from '../file/checkpoint/index.js';
 import { FileTopicLog } from '../file/file-topic-log.js';
 import { decode, encode } from './protocol.js';
 
@@ -62,6 +63,24 @@ describe('the owner of a directory', () => {
     await (await open(dir)).close();
     await open(dir);
     expect([seen, owner.isShared]).toEqual([[true], true]);
+  });
+
+  it('leaves the commit of a node unsynced if it asks, unless the owner does not know how', async () => {
+    const dir = await newDirectory();
+    await open(dir);
+    const { claims } = await joined(await open(dir));
+    await until(() => claims.length > 0);
+    const claim = claims[0] as Claim;
+    await claim.load();
+    const syncedWrite = jest.spyOn(CheckpointStore.prototype, 'write');
+    expect([await claim.commitUnsynced?.({ nextOffset: 1 }), syncedWrite.mock.calls.length]).toEqual([true, 0]);
+
+    // Version 0.4.0 ignores the last argument, and returns nothing.
+    const { commit } = TopicCheckpoints.prototype;
+    jest.spyOn(TopicCheckpoints.prototype, 'commit').mockImplementation(async function (this: unknown, name, given) {
+      return void (await commit.call(this, name, given)) as never;
+    });
+    expect([await claim.commitUnsynced?.({ nextOffset: 2 }), syncedWrite.mock.calls.length]).toEqual([false, 1]);
   });
 
   it('joins the appends of several nodes into one group commit, and stores an id once', async () => {

@@ -90,7 +90,10 @@ export class DirectoryEngine implements Engine {
       {
         logOf: (topic) => this.#logs.get(topic) as TopicLog,
         load: ({ serial }) => call('load', serial),
-        commit: ({ serial }, checkpoint) => (assertCheckpoint(checkpoint), call('commit', serial, checkpoint)),
+        commit: ({ serial }, checkpoint, maySkipSync) => {
+          assertCheckpoint(checkpoint);
+          return call('commit', serial, checkpoint, maySkipSync);
+        },
       },
       logger,
       lease,

@@ -234,9 +234,7 @@ export class EngineServer {
     const withClaim = <Result>(serial: number, work: (file: FileTopicLog, name: string) => Promise<Result>) => {
       const grant = participant.grants.get(serial);
       if (grant === undefined) throw new MmmqError(ErrorCode.FENCED, 'this process no longer holds the claim');
-      const log = this.#log(grant.topic);
-      const { name } = grant.member.group;
-      return log.inTurn(name, () => work(log.file, name));
+      return work(this.#log(grant.topic).file, grant.member.group.name);
     };
     return {
       resume: async (holdings) => this.#resume(node, holdings),
@@ -244,8 +242,7 @@ export class EngineServer {
       leave: async (offer) => table.leave(participant, offer),
       release: async (serial) => table.release(participant, serial),
       load: async (serial) => withClaim(serial, (file, name) => file.checkpoints.load(name)),
-      commit: async (serial, checkpoint) =>
-        withClaim(serial, (file, name) => file.checkpoints.commit(name, checkpoint)),
+      commit: async (serial, ...args) => withClaim(serial, (file, name) => file.checkpoints.commit(name, ...args)),
       create: (name) => this.#create(name),
       refresh: async (name) => {
         const file = name !== undefined && isWrittenByOwner(name) ? await engine.internalLog(name) : undefined;
@@ -268,14 +265,8 @@ export class EngineServer {
         const { file } = this.#log(name);
         return file.trim(offset).finally(() => this.#announce(file));
       },
-      committed: async (name, dispatcher) => {
-        const log = this.#log(name);
-        return log.inTurn(dispatcher, () => log.file.committed(dispatcher));
-      },
-      commitUnfenced: async (name, dispatcher, nextOffset) => {
-        const log = this.#log(name);
-        return log.inTurn(dispatcher, () => log.file.commit(dispatcher, nextOffset));
-      },
+      committed: async (name, dispatcher) => this.#log(name).file.committed(dispatcher),
+      commitUnfenced: async (name, dispatcher, nextOffset) => this.#log(name).file.commit(dispatcher, nextOffset),
       put: async (key, json, options) => engine.control.put(key, json && JSON.parse(json), options),
       nodes: async () => [...this.#nodes, ...this.#survivors.all].map((each) => this.#describe(each, each === node)),
       checkpoints: (topic) => engine.checkpoints(topic),

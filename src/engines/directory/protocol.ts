@@ -71,7 +71,8 @@ export interface EngineCalls {
   leave(offer: number): Promise<void>;
   release(serial: number): Promise<void>;
   load(serial: number): Promise<Checkpoint>;
-  commit(serial: number, checkpoint: Checkpoint): Promise<void>;
+  /** @returns true if the checkpoint is unsynced. An owner of version 0.4.0 always syncs, and returns nothing. */
+  commit(serial: number, checkpoint: Checkpoint, maySkipSync?: boolean): Promise<boolean | undefined>;
   create(name: string): Promise<void>;
   /** Sends all changes, and the extent of this log if it exists. */
   refresh(name?: string): Promise<void>;

@@ -53,12 +53,10 @@ interface Append {
   readonly resolve: (outcome: AppendOutcome) => void;
 }
 
-/** A log that several nodes use. Its file takes one append, and one call for each checkpoint, at a time. */
+/** A log that several nodes use. Its file takes one append at a time. */
 export class ServedLog {
   readonly #waiting: Append[] = [];
   #isWriting = false;
-  /** The last call for each dispatcher that has one in flight. Never rejects. */
-  #turns: Map<string, Promise<unknown>> | undefined;
 
   constructor(
     readonly file: FileTopicLog,
@@ -71,16 +69,6 @@ export class ServedLog {
       this.#waiting.push({ payloads, check, options, resolve });
       if (!this.#isWriting) void this.#write();
     });
-  }
-
-  /** A dead node's commit may still be in flight when the next holder loads the checkpoint. */
-  inTurn<Result>(dispatcher: string, work: () => Promise<Result>): Promise<Result> {
-    const turns = (this.#turns ??= new Map());
-    const result = turns.get(dispatcher)?.then(work) ?? work();
-    const forget = (): void => void (turns.get(dispatcher) === ended && turns.delete(dispatcher));
-    const ended: Promise<void> = result.then(forget, forget);
-    turns.set(dispatcher, ended);
-    return result;
   }
 
   async #write(): Promise<void> {

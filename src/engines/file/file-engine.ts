@@ -108,7 +108,7 @@ export class FileEngine implements Engine {
       {
         logOf,
         load: ({ topic, offer }) => logOf(topic).checkpoints.load(offer.group),
-        commit: ({ topic, offer }, checkpoint) => logOf(topic).checkpoints.commit(offer.group, checkpoint),
+        commit: ({ topic, offer }, ...args) => logOf(topic).checkpoints.commit(offer.group, ...args),
       },
       logger,
     );

@@ -300,6 +300,8 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
   /** Needs no append permit and no healthy last segment, so it also works while the topic rejects appends. */
   private async removeSegments(offset: number): Promise<number> {
     if (!this.chain.canTrim(offset)) return 0;
+    // Otherwise a power failure could put a checkpoint back among the deleted messages.
+    await this.checkpoints.syncAll();
     const bytes = await this.withCheckpointPermit(() => this.trackChange(() => this.chain.trim(offset)));
     await this.recordExtent();
     return bytes;
@@ -356,8 +358,8 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     return (await this.checkpoints.load(dispatcher)).nextOffset;
   }
 
-  commit(dispatcher: string, nextOffset: number): Promise<void> {
-    return this.checkpoints.commit(dispatcher, { nextOffset });
+  async commit(dispatcher: string, nextOffset: number): Promise<void> {
+    await this.checkpoints.commit(dispatcher, { nextOffset });
   }
 
   /** Rejects further operations and stops reopening. */

@@ -3,10 +3,7 @@ import type { Mutant } from '../mutant.js';
 const DELIVERY = 'src/broker/dispatcher/topic-delivery.ts';
 const SENDER = 'src/broker/dispatcher/sender.ts';
 const SEND = 'const sent = await this.send(offset, suspect);';
-const COMMIT = `await this.retrier.forever(
-      'the commit failed',
-      () => this.lane?.commit() ?? this.deps.claim.commit({ nextOffset }),
-    );`;
+const COMMIT = "await this.retrier.forever('the commit failed', () => this.store(nextOffset, outcome));";
 const READ_CHECKPOINT =
   "await this.retrier.forever('cannot read or create the checkpoint', () => this.deps.claim.load());";
 const COMMIT_ACKS = "if (acks > 0) await this.commit(next, 'delivered');";
@@ -22,7 +19,11 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     name: 'a message is committed before it is sent',
     seenIn,
     edits: [
-      { file: DELIVERY, find: SEND, replace: `${COMMIT.replace('nextOffset', 'nextOffset: offset + 1')} ${SEND}` },
+      {
+        file: DELIVERY,
+        find: SEND,
+        replace: `${COMMIT.replace('nextOffset, outcome', 'offset + 1, undefined')} ${SEND}`,
+      },
       { file: DELIVERY, find: `    ${COMMIT}\n    if (outcome`, replace: '    if (outcome' },
     ],
   },

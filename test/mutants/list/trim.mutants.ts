@@ -44,6 +44,11 @@ export const TRIM_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'a trim does not sync the checkpoints first',
+    seenIn: 'syncing checkpoints later',
+    edits: [{ file: LOG, find: 'await this.checkpoints.syncAll();', replace: '' }],
+  },
+  {
     name: 'a trim rolls before it frees space',
     seenIn: 'trimming a full disk',
     edits: [{ file: LOG, find: 'const bytes = await this.removeSegments(end);', replace: 'const bytes = 0;' }],

@@ -1,7 +1,7 @@
 import type { DispatcherRequest, DispatcherView } from '../../../admin-api/index.js';
 
-/** `start` applies only once, and `concurrency` is a limit of each node. */
-const MAY_DIFFER: ReadonlySet<string> = new Set(['start', 'concurrency']);
+/** `start` applies only once. The others concern only the node that has them. */
+const MAY_DIFFER: ReadonlySet<string> = new Set(['start', 'concurrency', 'checkpointSyncMs']);
 
 /** How one node defines a dispatcher. */
 export interface NodeDefinition {

@@ -248,6 +248,7 @@ export class DispatcherSupervisor {
       isHeld: () => claim.isHeld(),
       confirm: async () => (await claim.confirm?.()) ?? claim.isHeld(),
       commit: (checkpoint) => claim.commit(checkpoint),
+      ...(claim.commitUnsynced && { commitUnsynced: claim.commitUnsynced.bind(claim) }),
       release: () => claim.release(),
       load: async () => {
         await this.engine.control.refresh();

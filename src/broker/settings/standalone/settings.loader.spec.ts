@@ -535,9 +535,9 @@ describe('an unknown key', () => {
       'in a dispatcher',
       dispatchers(dispatcher('retry: { max: 1 }')),
       'mmmq.dispatchers[0].retry = {"max":1}: is unknown; expected one of name, host, url, target, patterns, ' +
-        'start, order, concurrency, window, rate, ttl-ms, expired, timeout-ms, max-resends, max-attempts, ' +
-        'max-crashes, answer, body, headers, signing-secrets, webhook-id, ca-secret, proxy, filter, backoff, ' +
-        'batch, job',
+        'start, order, concurrency, window, checkpoint-sync-ms, rate, ttl-ms, expired, timeout-ms, max-resends, ' +
+        'max-attempts, max-crashes, answer, body, headers, signing-secrets, webhook-id, ca-secret, proxy, filter, ' +
+        'backoff, batch, job',
     ],
     [
       'in the batch group of a dispatcher',

@@ -51,12 +51,17 @@ export class CheckpointStateFile {
     return state === undefined ? undefined : Buffer.from(state);
   }
 
+  /** Whether the file certainly gives no state to a checkpoint at the offset. */
+  hasNothingAt(offset: number): boolean {
+    return this.dirtySlot === undefined && this.slots[this.indexAt(offset)]?.state === undefined;
+  }
+
   /**
    * Prepares the commit of a checkpoint. One without state needs a write only to hide an earlier state at its offset.
    * @param currentOffset the offset in the checkpoint file, whose slot must survive
    */
   async write({ nextOffset, state }: Checkpoint, currentOffset: number | undefined): Promise<void> {
-    if (state === undefined && this.dirtySlot === undefined && this.stateAt(nextOffset) === undefined) return;
+    if (state === undefined && this.hasNothingAt(nextOffset)) return;
     const kept = this.indexAt(currentOffset);
     const index = this.dirtySlot ?? 1 - (kept >= 0 ? kept : this.newest(() => true, 1));
     this.lastSequence += 1;

@@ -81,10 +81,16 @@ export class CheckpointStore extends FileStore {
 
   /** Overwrites and syncs the offset. If this throws, the old offset may remain. Safe to retry. */
   write(path: string, nextOffset: number): Promise<void> {
-    // Use the buffer pool: a small unpooled buffer lives on the V8 heap and must be moved out for the write.
-    const bytes = Buffer.allocUnsafe(CHECKPOINT_BYTES);
-    bytes.writeBigInt64BE(BigInt(nextOffset), 0);
-    return this.overwrite(path, bytes, 0);
+    return this.overwrite(path, encodeCheckpoint(nextOffset), 0);
+  }
+
+  /**
+   * Overwrites the offset in the page cache. Eight aligned bytes reach the disk whole, so a power failure leaves one of
+   * the offsets since the last {@link write}. The cached handles write through, so it opens its own.
+   */
+  writeUnsynced(path: string, nextOffset: number): Promise<void> {
+    const bytes = encodeCheckpoint(nextOffset);
+    return withFile(this.fileSystem, path, OpenMode.EXISTING, (file) => writeFully(file, bytes, 0));
   }
 
   /**
@@ -126,6 +132,13 @@ export class CheckpointStore extends FileStore {
       throw error;
     }
   }
+}
+
+function encodeCheckpoint(nextOffset: number): Buffer {
+  // Use the buffer pool: a small unpooled buffer lives on the V8 heap and must be moved out for the write.
+  const bytes = Buffer.allocUnsafe(CHECKPOINT_BYTES);
+  bytes.writeBigInt64BE(BigInt(nextOffset), 0);
+  return bytes;
 }
 
 /** @returns undefined if the content of a checkpoint file is no valid offset */

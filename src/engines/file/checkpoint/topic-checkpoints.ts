@@ -22,6 +22,8 @@ interface KnownCheckpoint {
   isFromStartup: boolean;
   /** Whether the file and its name are known to be durable. */
   isDurable: boolean;
+  /** Whether the disk may have an earlier offset. It is so at startup, as the last process may have been killed. */
+  mayBeUnsynced: boolean;
 }
 
 /** What startup found in a topic's checkpoints directory. */
@@ -31,11 +33,13 @@ interface FoundCheckpoints {
   readonly dispatchersWithState: readonly string[];
 }
 
-/** The checkpoints of one topic. Calls for one dispatcher must not overlap. */
+/** The checkpoints of one topic. The calls for one dispatcher run one at a time, in order. */
 export class TopicCheckpoints {
   private readonly known = new Map<string, KnownCheckpoint>();
   /** The state files that may exist, with undefined for one that is not open. Most topics have none. */
   private stateFiles: Map<string, CheckpointStateFile | undefined> | undefined;
+  /** The last call for each dispatcher that has one in flight. Never rejects. */
+  private lastCalls: Map<string, Promise<void>> | undefined;
 
   constructor(
     private readonly deps: { readonly checkpoints: CheckpointStore; readonly logger: LoggerService },
@@ -45,7 +49,7 @@ export class TopicCheckpoints {
   ) {
     for (const dispatcher of found.dispatchersWithState) (this.stateFiles ??= new Map()).set(dispatcher, undefined);
     for (const [dispatcher, offset] of found.checkpoints)
-      this.known.set(dispatcher, { offset, isFromStartup: true, isDurable: true });
+      this.known.set(dispatcher, { offset, isFromStartup: true, isDurable: true, mayBeUnsynced: true });
   }
 
   get stored(): readonly StoredCheckpoint[] {
@@ -62,24 +66,40 @@ export class TopicCheckpoints {
   }
 
   load(dispatcher: string): Promise<Checkpoint> {
-    return this.log.withCheckpointPermit(async () => {
+    return this.inOrder(dispatcher, async () => {
       const nextOffset = await this.readOffset(dispatcher);
       const state = this.hasState(dispatcher) ? (await this.stateFileOf(dispatcher)).stateAt(nextOffset) : undefined;
       return state === undefined ? { nextOffset } : { nextOffset, state };
     });
   }
 
-  commit(dispatcher: string, checkpoint: Checkpoint): Promise<void> {
-    return this.log.withCheckpointPermit(async () => {
+  /** @returns whether it has left the checkpoint unsynced */
+  commit(dispatcher: string, checkpoint: Checkpoint, maySkipSync: boolean = false): Promise<boolean> {
+    return this.inOrder(dispatcher, async () => {
       assertCheckpoint(checkpoint);
+      if (maySkipSync && (await this.tryWriteUnsynced(dispatcher, checkpoint))) return true;
       if (checkpoint.state !== undefined || this.hasState(dispatcher)) await this.writeState(dispatcher, checkpoint);
       await this.writeOffset(dispatcher, checkpoint.nextOffset);
+      return false;
     });
+  }
+
+  /** Makes every offset in {@link stored} durable, unless the disk is too full for that. */
+  async syncAll(): Promise<void> {
+    for (const [dispatcher, { mayBeUnsynced }] of Array.from(this.known)) {
+      if (!mayBeUnsynced) continue;
+      try {
+        await this.inOrder(dispatcher, () => this.sync(dispatcher));
+      } catch (error) {
+        // On a copy-on-write file system an overwrite needs space, and only the trim that follows can free some.
+        if (!(error instanceof FileError) || !(error.isDiskFull || error.isMissing)) throw error;
+      }
+    }
   }
 
   /** The checkpoint stays listed until its removal is durable, so a retry repeats the sync. */
   forget(dispatcher: string): Promise<void> {
-    return this.log.withCheckpointPermit(async () => {
+    return this.inOrder(dispatcher, async () => {
       await this.removeState(dispatcher);
       const known = this.known.get(dispatcher);
       if (known === undefined) return;
@@ -88,6 +108,55 @@ export class TopicCheckpoints {
       await this.log.trackChange(() => this.deps.checkpoints.remove(this.topicDir, checkpointFileName(dispatcher)));
       this.known.delete(dispatcher);
     });
+  }
+
+  /** A trim syncs beside the holder, and a dead node's commit may be in flight when the next holder loads. */
+  private inOrder<Result>(dispatcher: string, work: () => Promise<Result>): Promise<Result> {
+    const calls = (this.lastCalls ??= new Map<string, Promise<void>>());
+    const run = (): Promise<Result> => this.log.withCheckpointPermit(work);
+    const result = calls.get(dispatcher)?.then(run) ?? run();
+    const remove = (): void => {
+      if (calls.get(dispatcher) === ended) calls.delete(dispatcher);
+      if (calls.size === 0) this.lastCalls = undefined;
+    };
+    const ended: Promise<void> = result.then(remove, remove);
+    calls.set(dispatcher, ended);
+    return result;
+  }
+
+  /** Writes the offset again, because after a failed write-back a sync alone succeeds without storing it. */
+  private async sync(dispatcher: string): Promise<void> {
+    const known = this.known.get(dispatcher);
+    if (known?.offset === undefined || !known.mayBeUnsynced) return;
+    await this.deps.checkpoints.write(this.checkpointPath(dispatcher), known.offset);
+    known.mayBeUnsynced = false;
+  }
+
+  /**
+   * Only a move forwards between two checkpoints without state may stay unsynced. An offset and its state are in two
+   * files, which reach the disk in any order, and no third slot could keep the last synced state.
+   * @returns false if the commit must be synced
+   */
+  private async tryWriteUnsynced(dispatcher: string, { nextOffset, state }: Checkpoint): Promise<boolean> {
+    const known = this.known.get(dispatcher);
+    if (known?.offset === undefined || !known.isDurable || nextOffset <= known.offset) return false;
+    if (state !== undefined || this.mayHaveStateAt(dispatcher, known.offset)) return false;
+    if (this.mayHaveStateAt(dispatcher, nextOffset)) return false;
+    known.isFromStartup = false;
+    known.mayBeUnsynced = true;
+    try {
+      await this.deps.checkpoints.writeUnsynced(this.checkpointPath(dispatcher), nextOffset);
+    } catch (error) {
+      // A synced commit creates the file again.
+      if (error instanceof FileError && error.isMissing) return false;
+      throw error;
+    }
+    known.offset = nextOffset;
+    return true;
+  }
+
+  private mayHaveStateAt(dispatcher: string, offset: number): boolean {
+    return this.hasState(dispatcher) && this.stateFiles?.get(dispatcher)?.hasNothingAt(offset) !== true;
   }
 
   private async readOffset(dispatcher: string): Promise<number> {
@@ -127,6 +196,7 @@ export class TopicCheckpoints {
       await write();
     }
     known.offset = nextOffset;
+    known.mayBeUnsynced = false;
   }
 
   private async writeState(dispatcher: string, checkpoint: Checkpoint): Promise<void> {
@@ -172,7 +242,10 @@ export class TopicCheckpoints {
   private knownOf(dispatcher: string): KnownCheckpoint {
     let known = this.known.get(dispatcher);
     if (known === undefined)
-      this.known.set(dispatcher, (known = { offset: undefined, isFromStartup: false, isDurable: false }));
+      this.known.set(
+        dispatcher,
+        (known = { offset: undefined, isFromStartup: false, isDurable: false, mayBeUnsynced: false }),
+      );
     return known;
   }
 
