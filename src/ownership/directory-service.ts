@@ -27,6 +27,8 @@ export interface DirectoryService {
   interrupt?(): void;
   /** While it is paused, this process starts no listener or job. One that computes would delay each step of a move. */
   pause?(isPaused: boolean): void;
+  /** Tells whether processes that connect may be waiting for their admission, and so cannot say what they hold. */
+  noteNewcomers?(areWaiting: boolean): void;
   /** Tells whether other applications wait whenever this thread is blocked, because a broker keeps the store here. */
   noteDependants?(hasDependants: boolean): void;
   /** False while the store is too large for a thread. */

@@ -85,10 +85,14 @@ export class OwnedService<Service extends DirectoryService = DirectoryService> {
     return this.service.isIdle === true && this.endpoint?.hasConnections !== true;
   }
 
+  /** Whether the nodes of the previous owner may still be on their way here. */
+  get awaitsSurvivors(): boolean {
+    return this.owner.port.nowMs() < this.#staysUntilMs;
+  }
+
   /** A guest is served where the store is. */
   get wantsMove(): boolean {
-    const mayMove = this.service.mayMove !== false && this.owner.port.nowMs() >= this.#staysUntilMs;
-    return this.isStaying && mayMove && this.endpoint?.has('application') === true;
+    return this.isStaying && this.service.mayMove !== false && this.endpoint?.has('application') === true;
   }
 
   /** It listens first, so that others know whom they wait for during a recovery. Close it also if this fails. */

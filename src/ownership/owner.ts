@@ -79,8 +79,8 @@ export class Owner implements ServiceOwner {
   update(): void {
     const ownedServices = [...this.#ownedServices.values()];
     const mover = this.#mover;
-    if (mover !== undefined && !this.#isMoving && ownedServices.some((owned) => owned.wantsMove))
-      void this.#move(mover);
+    const mayMove = mover !== undefined && !this.#isMoving && !ownedServices.some((owned) => owned.awaitsSurvivors);
+    if (mayMove && ownedServices.some((owned) => owned.wantsMove)) void this.#move(mover);
     const isMoving = this.#isMoving;
     const hasStranger = ownedServices.some(({ endpoint }) => endpoint?.has(undefined) === true);
     const mayMoveSoon = mover !== undefined && (hasStranger || this.port.nowMs() < this.#expectsUntilMs);
@@ -88,6 +88,7 @@ export class Owner implements ServiceOwner {
     for (const owned of ownedServices) {
       if (!owned.isStaying) continue;
       owned.service.pause?.(isMoving || mayMoveSoon);
+      owned.service.noteNewcomers?.(isMoving || hasStranger);
       owned.service.noteDependants?.(this.hasBroker && owned.endpoint?.has('application') === true);
       // A newcomer's first message or job could block this thread while the store is still here.
       if (!isMoving) owned.admit();

@@ -83,6 +83,23 @@ describe('a broker that waits for a shared directory', () => {
   });
 });
 
+describe('the winner of a takeover', () => {
+  it.each([1, 2, 3, 4, 5])('serves the topics of a survivor with jobs before it moves, with seed %i', async (seed) => {
+    const simulation = new Simulation(seed);
+    const { world, processes } = simulation;
+    for (let count = 0; count < 3; count += 1) {
+      simulation.start({ topics: 'node', jobs: 'jobs' }, LOCK_WAIT_MS);
+      await world.runFor(STEP_MS);
+    }
+    const [owner, ...survivors] = processes;
+    const states = () => survivors.map(({ users }) => users[0].route.stateName).sort();
+    owner.kill();
+    await world.runFor(10);
+    while (survivors.every(({ threadCount }) => threadCount === 0)) await world.runFor(1);
+    expect(states()).toEqual(['client', 'serving']);
+  });
+});
+
 describe('a lone node', () => {
   it('has no socket and no thread', async () => {
     const { disk, processes } = await started('node');

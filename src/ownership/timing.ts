@@ -34,7 +34,7 @@ export const GUEST_LAG_MS: number = 3 * POLL_MS;
 /** How long a guest waits for an owner, unless it has its own limit. */
 export const GUEST_WAIT_MS: number = QUIET_MS + NOTICE_MS;
 
-/** A move stops all nodes for a moment, so it does not follow a takeover immediately. */
+/** A move admits no node, so after a takeover the survivors first get this long to list their claims. */
 export const MOVE_AFTER_TAKEOVER_MS = 1_000;
 /** An owner whose check is this late runs code that computes. Each of its steps then waits for that code. */
 export const BUSY_MS = 100;

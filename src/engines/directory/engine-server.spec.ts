@@ -30,4 +30,24 @@ describe('the server of a directory', () => {
       await engine.close();
     }
   });
+
+  it('gives away no claim after a takeover while a survivor may be waiting for its admission', async () => {
+    const { engine } = fileEngine(await newDirectory());
+    await engine.open();
+    const server = new EngineServer(engine, 'shared', true);
+    server.areNewcomersWaiting = true;
+    // Its grace period begins later, and so is the last to end.
+    const { engine: otherEngine } = fileEngine(await newDirectory());
+    await otherEngine.open();
+    const other = new EngineServer(otherEngine, 'shared', true);
+    try {
+      await until(() => !otherEngine.claimTable.isPaused);
+      expect(engine.claimTable.isPaused).toBe(true);
+      server.areNewcomersWaiting = false;
+      await until(() => !engine.claimTable.isPaused);
+    } finally {
+      await Promise.all([server.drain(), other.drain()]);
+      await Promise.all([engine.close(), otherEngine.close()]);
+    }
+  });
 });

@@ -28,6 +28,8 @@ interface Node extends KnownNode {
 /** Serves an open file engine to the nodes of a directory. It knows nothing of sockets. */
 export class EngineServer {
   isClosing = false;
+  /** A survivor that the owner keeps waiting cannot list its claims, so its grace period stands still. */
+  areNewcomersWaiting = false;
   readonly #nodes = new Set<Node>();
   readonly #survivors: Survivors;
   readonly #logs = new Map<string, ServedLog>();
@@ -154,6 +156,7 @@ export class EngineServer {
     let periods = 0;
     this.engine.claimTable.pause();
     this.#graceTimer = setInterval(() => {
+      if (this.areNewcomersWaiting) return;
       periods += 1;
       if (periods < MAX_GRACE_PERIODS && [...this.#nodes].some(({ hasResumed }) => !hasResumed)) return;
       clearInterval(this.#graceTimer);

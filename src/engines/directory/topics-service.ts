@@ -78,6 +78,10 @@ export class TopicsService implements DirectoryService {
     this.options.pause?.(isPaused);
   }
 
+  noteNewcomers(areWaiting: boolean): void {
+    if (this.#open !== undefined) this.#open.server.areNewcomersWaiting = areWaiting;
+  }
+
   /** It answers the calls that have begun. */
   stop(): void {
     this.#drained = this.#open?.server.drain();

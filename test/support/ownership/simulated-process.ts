@@ -161,6 +161,8 @@ export class SimulatedProcess {
         onReleased: (service, dismissal) => {
           const isPaused = dismissal !== 'move' || !service.hasServed || service.isPaused;
           this.surroundings.world.check(isPaused, `${this.pid} has run its own work while its ${name} moved`);
+          const isTold = dismissal !== 'move' || !service.hasServed || service.areNewcomersWaiting;
+          this.surroundings.world.check(isTold, `${this.pid} has counted its move against the survivors`);
           if (name === 'jobs' || dismissal === 'move') this.#openWorker(name);
         },
       },

@@ -24,6 +24,7 @@ export interface Surroundings {
 /** A store that checks its right to each write. */
 export class SimulatedService implements DirectoryService {
   isPaused = false;
+  areNewcomersWaiting = false;
   hasServed = false;
   openedAtMs = 0;
   #usedAtMs = 0;
@@ -75,6 +76,10 @@ export class SimulatedService implements DirectoryService {
 
   pause(isPaused: boolean): void {
     this.isPaused = isPaused;
+  }
+
+  noteNewcomers(areWaiting: boolean): void {
+    this.areNewcomersWaiting = areWaiting;
   }
 
   stop(): void {
