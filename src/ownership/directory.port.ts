@@ -25,6 +25,8 @@ export interface Holder {
 export interface Connection {
   /** Undefined until its first bytes have come. */
   readonly caller: Caller | undefined;
+  /** Whether those bytes are overdue. */
+  readonly isSilent: boolean;
   readonly isOpen: boolean;
   /** Ends the wait. The socket's frames then flow, from the first. */
   admit(): Socket;
@@ -42,7 +44,7 @@ export interface SocketFolder {
   withdraw(): Promise<void>;
   /** Removes the sockets of earlier owners. Call it only with the lock. */
   clear(): Promise<void>;
-  /** @param onChange called when a connection arrives, when its caller is known, and when it closes */
+  /** @param onChange called when a connection arrives, when its caller is known or silent, and when it closes */
   listen(kind: SocketKind, onChange: (connection: Connection) => void): Promise<PrivateListener>;
   /** @returns undefined if no process listens */
   connect(kind: SocketKind, processKey: string, events: LinkEvents): Promise<OwnerLink | undefined>;

@@ -6,6 +6,8 @@ import type { DirectoryService } from './directory-service.js';
 import type { Holder } from './directory.port.js';
 import {
   type Audience,
+  busyPidOf,
+  busyWarningOf,
   lockedErrorOf,
   type Obstacle,
   silenceWarningOf,
@@ -16,7 +18,16 @@ import type { LinkEvents, OwnerLink } from './owner-link.js';
 import type { Owners } from './owners.js';
 import type { Participant } from './participant.js';
 import { asksForDirectory, mayConnect, minimumWaitMs, whyNotLock } from './rules.js';
-import { GUEST_LAG_MS, HEAD_START_MS, MAX_RESTARTS, POLL_MS, QUIET_MS, RETRY_BACKOFF, SLOW_POLL_MS } from './timing.js';
+import {
+  GUEST_LAG_MS,
+  GUEST_WAIT_MS,
+  HEAD_START_MS,
+  MAX_RESTARTS,
+  POLL_MS,
+  QUIET_MS,
+  RETRY_BACKOFF,
+  SLOW_POLL_MS,
+} from './timing.js';
 
 /** What the elector needs of its `Route`. */
 export interface Candidate {
@@ -112,12 +123,24 @@ export class Elector<Service extends DirectoryService> {
     if (obstacle.kind === 'locked' && obstacle.holder.yields) search.yieldingAtMs = waitedMs;
     if (waitedMs >= this.#limitMs(search, obstacle)) throw this.#timeoutErrorOf(search, obstacle);
     if (!this.#expectsOwner(search)) participant.onWait?.(obstacle);
-    if (waitedMs >= QUIET_MS && !search.hasWarned && participant.role() !== 'guest' && !this.#isOnlyOwner) {
+    const warning = search.hasWarned ? undefined : this.#warningOf(search, obstacle);
+    if (warning !== undefined) {
       search.hasWarned = true;
-      participant.logger.warn(waitWarningOf(obstacle, this.audience));
+      participant.logger.warn(warning);
     }
     if (obstacle.kind === 'failed') return backoffMs(search.failures, RETRY_BACKOFF, { jitter: 0 });
     return waitedMs < QUIET_MS ? POLL_MS : SLOW_POLL_MS;
+  }
+
+  /** @returns undefined while the wait is not worth one */
+  #warningOf(search: Search, obstacle: Obstacle): string | undefined {
+    const waitedMs = this.#waitedMs(search);
+    if (this.participant.role() === 'guest') {
+      const pid = this.participant.busyWaitMs === undefined ? undefined : busyPidOf(obstacle);
+      return pid !== undefined && waitedMs >= GUEST_WAIT_MS ? busyWarningOf(pid, this.audience) : undefined;
+    }
+    if (this.#isOnlyOwner || waitedMs < QUIET_MS) return undefined;
+    return waitWarningOf(obstacle, this.audience);
   }
 
   /** Whether it cannot be a client. */
@@ -131,7 +154,8 @@ export class Elector<Service extends DirectoryService> {
 
   #limitMs({ waitMs = Infinity, restarts, yieldingAtMs }: Search, obstacle: Obstacle): number {
     const history = { hasLostOwner: restarts > 0, yieldingAtMs };
-    return Math.max(waitMs, minimumWaitMs(this.participant.role(), obstacle, history));
+    const busyWaitMs = busyPidOf(obstacle) === undefined ? 0 : (this.participant.busyWaitMs ?? 0);
+    return Math.max(waitMs, busyWaitMs, minimumWaitMs(this.participant.role(), obstacle, history));
   }
 
   /** Whether an owner has just ended, as one does that moves to its thread. */

@@ -31,8 +31,12 @@ export class Endpoint {
     return this.#waiting.size + this.#admitted.size > 0;
   }
 
-  /** @param caller undefined for a newcomer that has not said who it is */
-  has(caller: Caller | undefined): boolean {
+  /** Whether a newcomer is about to say who it is. */
+  get hasStranger(): boolean {
+    return [...this.#waiting].some(({ caller, isSilent }) => caller === undefined && !isSilent);
+  }
+
+  has(caller: Caller): boolean {
     return [...this.#waiting, ...this.#admitted].some((connection) => connection.caller === caller);
   }
 

@@ -11,6 +11,7 @@ import { GREET_MS, IDENTIFY_MS, PING_MS } from './timing.js';
  */
 export class HeldConnection implements Connection {
   caller: Caller | undefined;
+  isSilent = false;
   isOpen = true;
   #bytes: Buffer = Buffer.alloc(0);
   #isHeld = true;
@@ -25,7 +26,7 @@ export class HeldConnection implements Connection {
   ) {
     this.#greeting = setTimeout(() => this.#greet(''), GREET_MS).unref();
     // After a block, timers run before the bytes that have come meanwhile are read.
-    this.#deadline = setTimeout(() => setImmediate(() => this.#identify('application')), IDENTIFY_MS).unref();
+    this.#deadline = setTimeout(() => setImmediate(() => this.#onDeadline()), IDENTIFY_MS).unref();
     socket.on('data', this.#onData).once('close', () => {
       this.isOpen = false;
       this.#endHold();
@@ -60,6 +61,13 @@ export class HeldConnection implements Connection {
     this.#greet(OPENING);
     this.#beat = setInterval(() => this.#greet(OPENING), PING_MS).unref();
   };
+
+  /** It may be a command that is slow or has given up, so it must not count as an application. */
+  #onDeadline(): void {
+    if (this.caller !== undefined || !this.isOpen) return;
+    this.isSilent = true;
+    this.onChange(this);
+  }
 
   #identify(caller: Caller): void {
     if (this.caller !== undefined || !this.isOpen) return;

@@ -7,4 +7,4 @@ export type { Participant } from './participant.js';
 export { RealDirectory } from './real-directory.js';
 export { Route } from './route.js';
 export { admits, type Dismissal, type Role } from './rules.js';
-export { GUEST_WAIT_MS } from './timing.js';
+export { BUSY_OWNER_MS, GUEST_WAIT_MS } from './timing.js';

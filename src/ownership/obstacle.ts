@@ -32,6 +32,12 @@ export function processName(pid: string): string {
   return pid === '' ? 'another process' : `process ${pid}`;
 }
 
+/** An offline tool does not sign the lock file. @returns the holder's id, if it may be an application that is busy */
+export function busyPidOf(obstacle: Obstacle): string | undefined {
+  if (obstacle.kind === 'silent') return obstacle.pid;
+  return obstacle.kind === 'locked' && obstacle.holder.pid !== '' ? obstacle.holder.pid : undefined;
+}
+
 export function explain(obstacle: Obstacle, audience: Audience): Explanation {
   const wording = (topics: string, jobs: string, remedy: string): Explanation => ({
     reason: audience.service === 'topics' ? topics : jobs,
@@ -104,6 +110,10 @@ export function waitWarningOf(obstacle: Obstacle, audience: Audience): string {
   const { reason, remedy } = explain(obstacle, audience);
   if (audience.service === 'jobs') return `waiting for the job queues in ${audience.dir}: ${reason}`;
   return `waiting for the data directory ${audience.dir}, which ${reason}; ${remedy}`;
+}
+
+export function busyWarningOf(pid: string, { dir }: Audience): string {
+  return `waiting for ${processName(pid)}, which has the data directory ${dir} and may be busy`;
 }
 
 /** For an owner that has stopped responding, or responds again. */

@@ -88,8 +88,10 @@ export class TopicsOnDemand implements OnDemand {
       await this.#closeTopics();
     if (isUnwanted || this.#opened !== undefined) return;
     const endpoint = this.#endpoint ?? new Endpoint(port, 'topics', 'guests');
+    if (!(await endpoint.isMissed())) return;
+    if (this.#endpoint === undefined) this.owner.expectNewcomer();
     // If the directory was removed, its path may name another owner's by now.
-    if (!(await endpoint.isMissed()) || !(await this.owner.lock.isHeld())) return;
+    if (!(await this.owner.lock.isHeld())) return;
     this.#endpoint = endpoint;
     endpoint.watch(() => {
       if (this.#endpoint === endpoint && endpoint.hasConnections) this.#opened ??= this.#open(endpoint);

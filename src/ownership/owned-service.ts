@@ -107,7 +107,7 @@ export class OwnedService<Service extends DirectoryService = DirectoryService> {
       if (mayHaveNodes) await endpoint?.folder.request();
     }
     // A lone process has no socket for topics.
-    if (endpoint !== undefined && (!isTopics || (await endpoint.isMissed()))) await this.#listen(endpoint);
+    if (endpoint !== undefined && (!isTopics || (await endpoint.isMissed()))) await this.#listen(endpoint, isTopics);
     if (options.role() === 'thread' && endpoint?.hasListened !== true)
       throw new MmmqError(ErrorCode.IO, 'its own process cannot reach it without a socket');
     if (this.isStaying) await this.service.open(this.#isTakeover);
@@ -162,15 +162,18 @@ export class OwnedService<Service extends DirectoryService = DirectoryService> {
     if (endpoint === undefined || !(await endpoint.isMissed())) return;
     if (!this.#hasWarned) owner.expectNewcomer();
     // If the directory was removed, its path may name another owner's by now.
-    if (await owner.lock.isHeld()) await this.#listen(endpoint);
+    if (await owner.lock.isHeld()) await this.#listen(endpoint, true);
   }
 
-  /** The service works without a socket, for this process alone. */
-  async #listen(endpoint: Endpoint): Promise<void> {
+  /** The service works without a socket, for this process alone. @param wasRequested whether the folder existed */
+  async #listen(endpoint: Endpoint, wasRequested: boolean): Promise<void> {
     try {
       await endpoint.listen(true);
     } catch (error) {
-      if (this.#hasWarned) return;
+      // A process that gives up removes the folder. Another may have made it again by now.
+      const wasWithdrawn =
+        (error as NodeJS.ErrnoException).code === 'ENOENT' || (wasRequested && !(await endpoint.folder.isRequested()));
+      if (wasWithdrawn || this.#hasWarned) return;
       this.#hasWarned = true;
       const { name, logger } = this.options;
       logger.warn(

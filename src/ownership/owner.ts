@@ -82,12 +82,12 @@ export class Owner implements ServiceOwner {
     const mayMove = mover !== undefined && !this.#isMoving && !ownedServices.some((owned) => owned.awaitsSurvivors);
     if (mayMove && ownedServices.some((owned) => owned.wantsMove)) void this.#move(mover);
     const isMoving = this.#isMoving;
-    const hasStranger = ownedServices.some(({ endpoint }) => endpoint?.has(undefined) === true);
-    const mayMoveSoon = mover !== undefined && (hasStranger || this.port.nowMs() < this.#expectsUntilMs);
+    const hasStranger = ownedServices.some(({ endpoint }) => endpoint?.hasStranger === true);
     if (hasStranger) this.#expectsUntilMs = 0;
+    const awaitsNewcomer = (mover !== undefined && hasStranger) || this.port.nowMs() < this.#expectsUntilMs;
     for (const owned of ownedServices) {
       if (!owned.isStaying) continue;
-      owned.service.pause?.(isMoving || mayMoveSoon);
+      owned.service.pause?.(isMoving || awaitsNewcomer);
       owned.service.noteNewcomers?.(isMoving || hasStranger);
       owned.service.noteDependants?.(this.hasBroker && owned.endpoint?.has('application') === true);
       // A newcomer's first message or job could block this thread while the store is still here.

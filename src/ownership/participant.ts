@@ -27,6 +27,8 @@ export interface Participant<Service extends DirectoryService> {
   explainFailure?(error: unknown, isFirst: boolean): unknown;
   /** The error of a first search that has lasted too long. By default it names the obstacle and its remedy. */
   timeoutErrorOf?(obstacle: Obstacle): Error | undefined;
+  /** For a guest: how long it waits for an application that may only be busy, if that is longer than its own limit. */
+  readonly busyWaitMs?: number | undefined;
   /** Called before each pause of a search, unless the next owner is known to be on its way. */
   onWait?(obstacle: Obstacle): void;
 

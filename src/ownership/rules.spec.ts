@@ -105,10 +105,12 @@ describe('a lone node', () => {
     const { disk, processes } = await started('node');
     expect([disk.folders.topics.exists, disk.folders.jobs.exists, processes[0].threadCount]).toEqual([false, false, 0]);
   });
+});
 
+describe.each(['node', 'broker', 'jobs'])('a lone owner of the kind %s', (kind) => {
   it('pauses its own work for a newcomer only while it is busy, and for a limited time', async () => {
     const pausesOf = async (blockedMs: number): Promise<boolean[]> => {
-      const simulation = await started('node');
+      const simulation = await started(kind);
       const [{ main, users }] = simulation.processes;
       simulation.stop([main], blockedMs);
       simulation.disk.folders.topics.exists = true;

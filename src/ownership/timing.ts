@@ -33,6 +33,8 @@ export const YIELD_MS: number = 2.5 * SLOW_POLL_MS;
 export const GUEST_LAG_MS: number = 3 * POLL_MS;
 /** How long a guest waits for an owner, unless it has its own limit. */
 export const GUEST_WAIT_MS: number = QUIET_MS + NOTICE_MS;
+/** How long a command waits for a busy application, which needs three turns of its event loop to notice it. */
+export const BUSY_OWNER_MS = 15_000;
 
 /** A move admits no node, so after a takeover the survivors first get this long to list their claims. */
 export const MOVE_AFTER_TAKEOVER_MS = 1_000;
@@ -54,5 +56,5 @@ export const SILENT_PINGS = 5;
 export const SLOW_OPENING_PINGS = 6;
 /** An older client pings only after a second, and its `lockWaitMs` counts until it is greeted. */
 export const GREET_MS = 25;
-/** A newcomer that has not said who it is after this long counts as an application. */
+/** How long an owner pauses its own work for a newcomer that has not said who it is. */
 export const IDENTIFY_MS = 500;

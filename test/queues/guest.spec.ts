@@ -14,7 +14,7 @@ import { releasedBullmq } from './support/released-source.js';
 const CLEAN = { code: 0, signal: null };
 const MAIL = 'queues/detail?queue=mail';
 const newDirectory = temporaryDirectories();
-const { shop, run, openConsole } = shops();
+const { shop, eventsShop, follow, run, openConsole } = shops();
 const start = nodeProcesses();
 const describeAsRoot = process.getuid?.() === 0 ? describe : describe.skip;
 const describeOnLinux = process.platform === 'linux' ? describe : describe.skip;
@@ -185,6 +185,18 @@ describe('mmmq console on a stopped application', () => {
       expect(await run(['console', dir])).toMatchObject({ code: 2, errors: expect.stringContaining('user 65534') });
       expect(await snapshot(dir)).toEqual(before);
     });
+  });
+});
+
+describeOnLinux('a command on an application that does not respond', () => {
+  it('waits for longer than the console', async () => {
+    const dir = await newDirectory();
+    const application = await eventsShop({ dir });
+    application.kill('SIGSTOP');
+    const command = follow(['topics', 'list', '--dir', dir]);
+    await until(() => command.errors !== '', 60_000).finally(() => application.kill('SIGCONT'));
+    expect(await command.ended()).toEqual(CLEAN);
+    expect(command.errors).toMatch(new RegExp(`^mmmq: waiting for process ${application.pid}, .* may be busy\n$`));
   });
 });
 

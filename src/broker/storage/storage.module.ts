@@ -89,8 +89,9 @@ export class StorageModule {
 }
 
 /** A tool's engine on an application's directory. It creates the directory if that is missing. */
-export function directoryGuest(rootDir: string, logger: LoggerService): DirectoryEngine {
-  return new DirectoryEngine({ fileSystem: new NodeFileSystem(), logger }, { ...DEFAULT_STORAGE, rootDir }, 'guest');
+export function directoryGuest(rootDir: string, logger: LoggerService, busyWaitMs?: number): DirectoryEngine {
+  const deps = { fileSystem: new NodeFileSystem(), logger, busyWaitMs };
+  return new DirectoryEngine(deps, { ...DEFAULT_STORAGE, rootDir }, 'guest');
 }
 
 function dependenciesOn(fileSystem: FileSystem): DirectoryDependencies {

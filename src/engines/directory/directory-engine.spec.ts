@@ -10,6 +10,7 @@ import { Gate } from '../../../test/support/gate.js';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
 import { until } from '../../../test/support/until.js';
 import { WaitEnd } from '../../common/async/index.js';
+import { PrivateSockets } from '../../common/file-system/index.js';
 import { type Claim, ErrorCode, type IdCheck, type TopicLog } from '../../core/index.js';
 import { Elector } from '../../ownership/elector.js';
 import { OwnerLink } from '../../ownership/owner-link.js';
@@ -309,6 +310,19 @@ describe('a guest', () => {
     await next.t.append(payloads(2, 3));
     await until(() => guest.t.nextOffset === 3);
     expect(await next.internalLog('@queues')).toBeUndefined();
+  });
+
+  it.each(['ENOENT', 'EACCES'])('causes no warning if it gives up while the owner listens, with %s', async (code) => {
+    const dir = await newDirectory();
+    const owner = await open(dir);
+    const listen = jest.spyOn(PrivateSockets.prototype, 'listen').mockImplementationOnce(async () => {
+      await nodeSocketsOf(dir).withdraw();
+      throw Object.assign(new Error(code), { code });
+    });
+    await nodeSocketsOf(dir).request();
+    await until(() => listen.mock.calls.length > 0 && !existsSync(nodeSocketsOf(dir).path));
+    await open(dir, { access: 'guest' });
+    expect(owner.warnings).toEqual([]);
   });
 
   it('serves another guest, but hands the directory to a node that shares', async () => {

@@ -62,6 +62,8 @@ export interface TopicsThreads {
 export interface ConnectionDependencies {
   readonly fileSystem: FileSystem;
   readonly logger: LoggerService;
+  /** See `Participant.busyWaitMs`. */
+  readonly busyWaitMs?: number | undefined;
   readonly serveQueues?: ServeJobs | undefined;
   /** Without it, an owner stays in this thread. @param dir a real path */
   loadThreads?(dir: string, storage: FileEngineOptions): Promise<TopicsThreads>;
@@ -217,6 +219,7 @@ export class OwnerConnection {
       explainFailure: (error, isFirst) => (isFirst ? withLockRemedy(error) : error),
       timeoutErrorOf: (obstacle) =>
         isExclusive ? lockedErrorOf(obstacle, storage.rootDir, storage.lockWaitMs) : undefined,
+      busyWaitMs: deps.busyWaitMs,
       ...(isExclusive && { onWait: this.#warnOnceOfWait() }),
       greet: (link, signal) => this.#greeting.greet(link, signal),
       onPush: (bytes) => {
@@ -345,7 +348,7 @@ export class OwnerConnection {
       const isOut = hasRoute ? link?.isSilent === true : !isOwnerOpening && !(this.#isGuest && isIdle);
       if (isIdle) this.#outageTimer?.unref();
       this.#outageMs = isOut ? this.#outageMs + TICK_MS : 0;
-      if (this.#outageMs <= Math.max(limitMs, GUEST_WAIT_MS)) return;
+      if (this.#outageMs <= Math.max(limitMs, GUEST_WAIT_MS, this.deps.busyWaitMs ?? 0)) return;
       const outage = new MmmqError(ErrorCode.IO, this.problem);
       for (const pending of Array.from(this.#pending)) if (pending.name !== 'resume') this.#abandon(pending, outage);
       if (!hasRoute) this.node.claims.giveUp();

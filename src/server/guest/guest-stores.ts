@@ -3,6 +3,7 @@ import { brokerSettings } from '../../broker/settings/index.js';
 import { type DirectoryEngine, directoryGuest } from '../../broker/storage/index.js';
 import { NodeFileSystem } from '../../common/file-system/index.js';
 import { isInternalLog, postgresAddress, type QueueLogger, QUEUES_LOG, topicProblem } from '../../core/index.js';
+import { BUSY_OWNER_MS } from '../../ownership/index.js';
 import { type Guest, type GuestLocation, openAsGuest } from '../../queues/connection/guest/index.js';
 import { HIGHEST_LIMITS } from '../../queues/model/index.js';
 import type { TopicStore } from './late-engine.js';
@@ -24,13 +25,17 @@ export interface GuestStores extends TopicStore, GivenQueues {
 /** The application's limits are unknown, and no route adds a job. */
 const limits: GivenQueues['limits'] = async () => HIGHEST_LIMITS;
 
-/** @throws {MmmqError} with the remedy, if this process can use nothing there */
-export function openStores(location: GuestLocation, logger: QueueLogger): Promise<GuestStores> {
-  return 'dir' in location ? openDirectory(location.dir, logger) : openSchema(location, logger);
+/**
+ * @param isCommand a command waits longer for a busy application, because the console asks again anyway
+ * @throws {MmmqError} with the remedy, if this process can use nothing there
+ */
+export function openStores(location: GuestLocation, logger: QueueLogger, isCommand: boolean): Promise<GuestStores> {
+  return 'dir' in location ? openDirectory(location.dir, logger, isCommand) : openSchema(location, logger);
 }
 
-async function openDirectory(dir: string, logger: QueueLogger): Promise<GuestStores> {
-  const jobs = await openAsGuest({ dir }, logger);
+async function openDirectory(dir: string, logger: QueueLogger, isCommand: boolean): Promise<GuestStores> {
+  const busyWaitMs = isCommand ? BUSY_OWNER_MS : undefined;
+  const jobs = await openAsGuest({ dir }, logger, { busyWaitMs });
   const has = async (isWanted: (name: string) => boolean): Promise<boolean> =>
     (await new NodeFileSystem().list(dir)).some(({ name, kind }) => kind === 'directory' && isWanted(name));
   let hasQueues = await has((name) => name === QUEUES_LOG);
@@ -38,7 +43,7 @@ async function openDirectory(dir: string, logger: QueueLogger): Promise<GuestSto
   return {
     description: dir,
     hasTopics: () => has(isOfTopics),
-    newEngine: () => (topics = directoryGuest(dir, { ...logger, log: () => undefined })),
+    newEngine: () => (topics = directoryGuest(dir, { ...logger, log: () => undefined }, busyWaitMs)),
     // Queues that were removed are a problem to report.
     hasQueues: async () => (hasQueues ||= await has((name) => name === QUEUES_LOG)),
     queues: async () => jobs.queues,
@@ -73,7 +78,7 @@ async function openSchema(
     newEngine: () => new PostgresEngine({ ...options, isReadOnly }, quiet),
     hasQueues: async () => (hasQueues ||= (await inspectSchema(database)).hasQueues),
     queues: async () => {
-      jobs ??= openAsGuest(location, logger, isReadOnly).catch((error: unknown) => {
+      jobs ??= openAsGuest(location, logger, { isReadOnly }).catch((error: unknown) => {
         jobs = undefined;
         throw error;
       });

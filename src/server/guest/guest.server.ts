@@ -56,7 +56,7 @@ class GuestModule {}
  */
 export async function serveGuest(options: GuestServerOptions): Promise<GuestServer> {
   const { location, purpose, port, note } = options;
-  const stores = await openStores(location, { warn: note, error: note });
+  const stores = await openStores(location, { warn: note, error: note }, purpose !== 'console');
   const engine = new LateEngine(stores, note);
   const rules = new GuestRules(stores, engine, options);
   const link = new SignInLink();

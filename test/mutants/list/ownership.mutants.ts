@@ -46,7 +46,7 @@ export const OWNERSHIP_MUTANTS: readonly Mutant[] = [
   ),
   mutant('an owner admits newcomers during its move', TABLE, OWNER, 'if (!isMoving) owned.admit();', 'owned.admit();'),
   mutant('job queues move an owner that awaits survivors', TABLE, OWNER, 'owned.awaitsSurvivors', 'owned.isOpening'),
-  mutant('an owner goes on working during its move', SIMULATION, OWNER, 'isMoving || mayMoveSoon', 'mayMoveSoon'),
+  mutant('an owner goes on working during its move', SIMULATION, OWNER, 'isMoving || awaitsNewcomer', 'awaitsNewcomer'),
   mutant(
     'an owner stays although its thread is ready',
     SIMULATION,

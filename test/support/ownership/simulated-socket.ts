@@ -76,6 +76,7 @@ export class SimulatedLink {
 /** The owner's end of a connection. It stands for a `HeldConnection`, and then for its socket. */
 export class SimulatedConnection implements Connection {
   caller: Caller | undefined;
+  readonly isSilent = false;
   isOpen = true;
   isClosing = false;
   /** Set by the service that serves it. @returns whether it has done the request */

@@ -10,6 +10,13 @@ const RETRY_FOR_MS = 5_000;
 /** `dir` is the real path of a directory that has job queues. */
 export type GuestLocation = { readonly dir: string } | PostgresLocation;
 
+export interface GuestOptions {
+  /** For a PostgreSQL role that may not write. */
+  readonly isReadOnly?: boolean;
+  /** How long a call waits for the owner of a directory. */
+  readonly busyWaitMs?: number | undefined;
+}
+
 /** A tool's access to an application's job queues. */
 export interface Guest {
   readonly queues: QueueAccess;
@@ -20,16 +27,15 @@ export interface Guest {
 /**
  * Opens an application's job queues, whether it runs or not. A guest creates and migrates nothing, and no other process
  * ever depends on it.
- * @param isReadOnly for a PostgreSQL role that may not write
  * @throws {MmmqError} with the remedy
  */
 export async function openAsGuest(
   location: GuestLocation,
   logger: QueueLogger,
-  isReadOnly: boolean = false,
+  { isReadOnly = false, busyWaitMs = RETRY_FOR_MS }: GuestOptions = {},
 ): Promise<Guest> {
   if ('postgres' in location)
     return { queues: await openPostgresQueues(location, logger, { isReadOnly }), release: async () => undefined };
   const transport = await GuestTransport.open(location.dir, logger);
-  return { queues: new RemoteQueues(transport, { retryForMs: RETRY_FOR_MS }), release: () => transport.release() };
+  return { queues: new RemoteQueues(transport, { retryForMs: busyWaitMs }), release: () => transport.release() };
 }
