@@ -37,7 +37,7 @@ const ALLOWED = {
   application: [...COMMON, 'broker', 'bullmq', 'consumer', 'local', 'producer'],
   testing: [...CLIENT, 'engines', 'queues', 'broker', 'consumer', 'producer', 'in-process'],
   microservices: [...CLIENT, 'consumer', 'producer'],
-  server: [...CLIENT, 'admin-api', 'broker', 'express', 'kafka', 'queues'],
+  server: [...CLIENT, 'admin-api', 'broker', 'express', 'kafka', 'ownership', 'queues'],
   cli: [...CLIENT, 'admin-api', 'broker', 'bullmq', 'engines', 'contracts', 'outbox', 'inbox', 'queues'],
 };
 

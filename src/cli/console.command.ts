@@ -44,12 +44,9 @@ async function runConsole(given: string | undefined, command: Command, surroundi
     port: Number(options.port ?? 0),
     onAction: (act, subject) => void print(`${new Date().toISOString()} ${act} ${subject}`).catch(() => undefined),
   });
-  // Ctrl-Z would freeze the process while it holds the directory, and the application could then not start.
-  const suspend = (): void => void served.release().then(() => process.kill(process.pid, 'SIGSTOP'));
   let stop!: () => void;
   const stopped = new Promise<void>((onStop) => (stop = onStop));
   for (const signal of STOP_SIGNALS) process.on(signal, stop);
-  process.on('SIGTSTP', suspend);
   try {
     await print(
       `The console shows ${served.description}.`,
@@ -64,6 +61,5 @@ async function runConsole(given: string | undefined, command: Command, surroundi
     // A second signal then ends the process, which loses nothing.
     for (const signal of STOP_SIGNALS) process.off(signal, stop);
     await served.close();
-    process.off('SIGTSTP', suspend);
   }
 }

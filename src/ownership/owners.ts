@@ -17,6 +17,11 @@ export class Owners {
     return this.#owners.get(realPath)?.hasBroker === true;
   }
 
+  /** Whether this thread has the lock, or is taking or releasing it. */
+  mayHold(realPath: string): boolean {
+    return this.#owners.has(realPath) || this.#lastChanges.has(realPath);
+  }
+
   neighbourOf(realPath: string, service: ServiceName): Neighbour | undefined {
     const owner = this.#owners.get(realPath);
     return owner?.has(service) === false ? owner.neighbourOf(service) : undefined;

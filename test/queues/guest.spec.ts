@@ -22,6 +22,7 @@ jest.setTimeout(180_000);
 
 const signatureIn = (dir: string) => readFileSync(join(dir, '.mmmq.lock'), 'utf8');
 const isHeldBy = (dir: string, { pid }: { pid: number }) => signatureIn(dir).startsWith(`${pid} queues`);
+const isSuspended = ({ pid }: { pid: number }) => /\) T /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'));
 
 async function stoppedShop(kind = 'only queues') {
   const dir = await newDirectory();
@@ -99,7 +100,7 @@ describe('mmmq console on a stopped application', () => {
       const stop = keepCalling(() => call(MAIL));
       await until(() => isHeldBy(dir, program), 60_000);
       program.kill('SIGTSTP');
-      await until(() => /\) T /.test(readFileSync(`/proc/${program.pid}/stat`, 'utf8')), 60_000);
+      await until(() => isSuspended(program), 60_000);
       await shop({ kind: 'LocalModule', dir });
       program.kill('SIGCONT');
       await stop();
@@ -188,6 +189,22 @@ describe('mmmq console on a stopped application', () => {
   });
 });
 
+describeOnLinux('a command that follows a stopped application', () => {
+  it('releases the directory before Ctrl-Z suspends it, and goes on afterwards', async () => {
+    const dir = await newDirectory();
+    await (await eventsShop({ dir })).end();
+    await run(['publish', 'news', '"before"', '--dir', dir]);
+    const tail = follow(['tail', 'news', '--dir', dir]);
+    await tail.printed(/before/);
+    await until(() => isHeldBy(dir, tail), 60_000);
+    tail.kill('SIGTSTP');
+    await until(() => isSuspended(tail), 60_000);
+    const published = await run(['publish', 'news', '"after"', '--dir', dir]).finally(() => tail.kill('SIGCONT'));
+    expect(published).toMatchObject({ code: 0, errors: '' });
+    await tail.printed(/after/);
+  });
+});
+
 describeOnLinux('a command on an application that does not respond', () => {
   it('waits for longer than the console', async () => {
     const dir = await newDirectory();
@@ -196,7 +213,9 @@ describeOnLinux('a command on an application that does not respond', () => {
     const command = follow(['topics', 'list', '--dir', dir]);
     await until(() => command.errors !== '', 60_000).finally(() => application.kill('SIGCONT'));
     expect(await command.ended()).toEqual(CLEAN);
-    expect(command.errors).toMatch(new RegExp(`^mmmq: waiting for process ${application.pid}, .* may be busy\n$`));
+    expect(command.errors).toMatch(
+      new RegExp(`^mmmq: waiting for process ${application.pid}, .* may be busy\nNo topics`),
+    );
   });
 });
 

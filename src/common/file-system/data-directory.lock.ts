@@ -56,8 +56,8 @@ function holderAndRemedy(owner: string, isQueues: boolean, waitedMs: number | un
       : [` after ${waitedMs} ms`, ', or raise lockWaitMs of LocalModule if it needs longer to finish'];
   if (isQueues)
     return (
-      `job queues${named}, which did not hand it over, or an offline tool${after}: ` +
-      `resume or stop that process${orWait}; job queues hand over only to a broker of the same user`
+      `job queues or an mmmq command${named}, which did not hand it over, or an offline tool${after}: ` +
+      `resume or stop that process${orWait}; it hands over only to a broker of the same user`
     );
   if (owner === String(process.pid))
     return (

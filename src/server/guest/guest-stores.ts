@@ -7,6 +7,7 @@ import { BUSY_OWNER_MS } from '../../ownership/index.js';
 import { type Guest, type GuestLocation, openAsGuest } from '../../queues/connection/guest/index.js';
 import { HIGHEST_LIMITS } from '../../queues/model/index.js';
 import type { TopicStore } from './late-engine.js';
+import { releaseBeforeSuspension } from './suspension.js';
 
 /** Each request refreshes the engine, so the poll serves only the actions that wait for a node. */
 const POLL_INTERVAL_MS = 250;
@@ -16,9 +17,7 @@ const MAX_CONNECTIONS = 4;
 export interface GuestStores extends TopicStore, GivenQueues {
   /** Set if nothing can be written. */
   readonly readOnlyReason?: string | undefined;
-  /** Resolves once this process does not hold the directory. The next request may take it again. */
-  release(): Promise<void>;
-  /** Closes all but the engine. */
+  /** Closes all but the engine. Call it after that has closed. */
   close(): Promise<void>;
 }
 
@@ -40,6 +39,7 @@ async function openDirectory(dir: string, logger: QueueLogger, isCommand: boolea
     (await new NodeFileSystem().list(dir)).some(({ name, kind }) => kind === 'directory' && isWanted(name));
   let hasQueues = await has((name) => name === QUEUES_LOG);
   let topics: DirectoryEngine | undefined;
+  const stopWatching = releaseBeforeSuspension(dir, () => Promise.all([jobs.release(), topics?.release()]));
   return {
     description: dir,
     hasTopics: () => has(isOfTopics),
@@ -48,8 +48,7 @@ async function openDirectory(dir: string, logger: QueueLogger, isCommand: boolea
     hasQueues: async () => (hasQueues ||= await has((name) => name === QUEUES_LOG)),
     queues: async () => jobs.queues,
     limits,
-    release: async () => void (await Promise.all([jobs.release(), topics?.release()])),
-    close: () => jobs.queues.close(),
+    close: () => jobs.queues.close().finally(stopWatching),
   };
 }
 
@@ -85,7 +84,6 @@ async function openSchema(
       return (await jobs).queues;
     },
     limits,
-    release: async () => undefined,
     close: async () => {
       await (await jobs?.catch(() => undefined))?.queues.close();
       await database.close();

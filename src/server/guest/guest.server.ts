@@ -41,7 +41,7 @@ export interface GuestServerOptions extends GuestListener {
   readonly note: (message: string) => void;
 }
 
-export interface GuestServer extends Pick<GuestStores, 'description' | 'readOnlyReason' | 'release' | 'close'> {
+export interface GuestServer extends Pick<GuestStores, 'description' | 'readOnlyReason' | 'close'> {
   readonly url: string;
   readonly link: SignInLink;
 }
