@@ -23,6 +23,7 @@ import {
   GUEST_WAIT_MS,
   HEAD_START_MS,
   MAX_RESTARTS,
+  MOVE_MS,
   POLL_MS,
   QUIET_MS,
   RETRY_BACKOFF,
@@ -139,7 +140,9 @@ export class Elector<Service extends DirectoryService> {
       const pid = this.participant.busyWaitMs === undefined ? undefined : busyPidOf(obstacle);
       return pid !== undefined && waitedMs >= GUEST_WAIT_MS ? busyWarningOf(pid, this.audience) : undefined;
     }
-    if (this.#isOnlyOwner || waitedMs < QUIET_MS) return undefined;
+    const followsOwner = search.waitMs === undefined || search.restarts > 0;
+    const isTakeover = followsOwner && ['locked', 'taking-over', 'unserved'].includes(obstacle.kind);
+    if (this.#isOnlyOwner || waitedMs < (isTakeover ? MOVE_MS : QUIET_MS)) return undefined;
     return waitWarningOf(obstacle, this.audience);
   }
 

@@ -98,6 +98,20 @@ describe('the winner of a takeover', () => {
     while (survivors.every(({ threadCount }) => threadCount === 0)) await world.runFor(1);
     expect(states()).toEqual(['client', 'serving']);
   });
+
+  it.each([
+    [3_000, 0],
+    [7_000, 1],
+  ])('takes %i ms to listen, for which a survivor logs %i warnings', async (blockedMs, count) => {
+    const simulation = await started('jobs', 'jobs', 'client');
+    const { world, disk, processes } = simulation;
+    const [owner, winner, survivor] = processes;
+    owner.kill();
+    while (disk.holder !== winner.main) await world.runFor(1);
+    simulation.stop([winner.main], blockedMs);
+    await world.runFor(blockedMs + STEP_MS);
+    expect(survivor.warnings).toHaveLength(count);
+  });
 });
 
 describe('a lone node', () => {

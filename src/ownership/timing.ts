@@ -21,7 +21,7 @@ export const HANDOVER_MS = 15_000;
 export const UNSIGNED_MS = 1_000;
 /** A broker that asks for the directory must answer within this time. One that is paused keeps no process out. */
 export const CLAIM_RESPONSE_MS = 1_000;
-/** An owner that has ended before it served has usually moved to its thread. That thread gets this long to listen. */
+/** When an owner has ended or moved to its thread, the next gets this long to listen. No shorter wait is logged. */
 export const MOVE_MS = 5_000;
 /** The wait begins again each time, but owners that keep ending must not prolong it forever. */
 export const MAX_RESTARTS = 3;

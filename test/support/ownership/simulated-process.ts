@@ -47,6 +47,7 @@ export class SimulatedProcess {
   endingAtMs = Infinity;
   endedAtMs = Infinity;
   threadCount = 0;
+  readonly warnings: string[] = [];
   readonly #end = new WaitEnd();
   readonly #workers = new Map<ServiceName, Worker>();
   #threadFailures = 0;
@@ -136,7 +137,10 @@ export class SimulatedProcess {
       name,
       port: disk.portOf(thread, role),
       owners: thread.owners,
-      logger: { warn: ignore, error: (message) => world.check(disk.isFull || thread.isWorker, message) },
+      logger: {
+        warn: (message) => void this.warnings.push(message),
+        error: (message) => world.check(disk.isFull || thread.isWorker, message),
+      },
       role: () => role,
       explainFailure: (error) => (
         world.check(disk.isFull || thread.isWorker, `an attempt has failed: ${error}`),
