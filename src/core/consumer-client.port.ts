@@ -40,6 +40,8 @@ export type ConsumerReply =
       readonly reason: string;
       /** Set if the consumer took a request with `detectsCrash`, dropped it, and then refused connections. */
       readonly hasCrashed?: true | undefined;
+      /** Set if this process is shutting down, and did not call its listener. That is no attempt. */
+      readonly wasTurnedAway?: true | undefined;
     };
 
 /**

@@ -7,6 +7,7 @@ import type { DeadLetter } from '../message/index.js';
 
 /** With this reason, an attempt never makes a dead letter under `maxAttempts`. */
 const STOPPING: ConsumerReply = { kind: 'failure', reason: FailureReason.stopping };
+const TURNED_AWAY: ConsumerReply = { kind: 'failure', reason: FailureReason.stopping, wasTurnedAway: true };
 
 /** Calls the application's listeners, from `start` until `close`. */
 export class LocalConsumerClient extends InProcessConsumerClient {
@@ -36,7 +37,8 @@ export class LocalConsumerClient extends InProcessConsumerClient {
     // All requests that have waited for the start would otherwise begin together.
     const request = this.isStarted ? given : { ...given, hasTurn: false };
     await this.started;
-    if (this.isClosed || request.signal.aborted) return STOPPING;
+    if (this.isClosed || this.consumer.isStopping) return TURNED_AWAY;
+    if (request.signal.aborted) return STOPPING;
     const reply = await super.post(request);
     const hasVerdict = reply.kind === 'answer' && reply.status === 200;
     return this.consumer.isStopping && !hasVerdict ? STOPPING : reply;

@@ -214,8 +214,10 @@ describe('LocalModule', () => {
     await deliver(first, 'a', 1);
     await close(first);
     expect(seen).toEqual([1]);
-    await untilDelivered(await onDisk(rootDir, [listener('a', (n) => seen.push(n))]));
-    expect(seen).toEqual([1, 2, 3]);
+    const attempts: number[] = [];
+    const next = listener('a', (n, { attempt }) => (seen.push(n), attempts.push(attempt)));
+    await untilDelivered(await onDisk(rootDir, [next]));
+    expect({ seen, attempts }).toEqual({ seen: [1, 2, 3], attempts: [1, 1] });
   });
 
   it('gives each name its own position, retries and dead letters', async () => {

@@ -260,6 +260,7 @@ export class TopicDelivery {
     if (other === undefined) return undefined;
     // An attempt aborted by shutdown is not the consumer's failure.
     if (other.kind === 'improper' && deps.group.aborting.signal.aborted) throw new Stopped();
+    if (sent.reply.kind === 'failure' && sent.reply.wasTurnedAway === true) throw new Stopped();
     this.counters[other.kind === 'nack' ? 'nacked' : 'improper'] += 1;
     const failures = this.failuresOf(offset);
     const attempt = {
