@@ -27,6 +27,19 @@ describe('listeners with one name and different patterns on a shared directory',
     expect(await seek).toMatchObject({ status: 200, body: { lag: 2 } });
   });
 
+  it('are not reported as gone while their process is paused', async () => {
+    const place = await newPlace();
+    const [web, worker] = [await start(place, ['user.*']), await start(place, ['order.*'])];
+    await web.untilNodes(2);
+    await web.publish('order.a', 'first');
+    await web.untilDrained();
+    worker.program.kill('SIGSTOP');
+    await web.publish('order.a', 'second');
+    await eventually(async () => (await web.get('dispatchers/local')).stoppedPatterns?.[0]?.lag > 0);
+    expect((await web.get('overview')).problems).toMatchObject([{ kind: 'unresponsive' }]);
+    await worker.program.end('SIGKILL');
+  });
+
   it('work beside 0.4.0, which reads the patterns of both and gets no task to pass on', async () => {
     const [place, { root }] = [await newPlace(), await releasedSource('c11eca9b')];
     const [web, released] = [await start(place, ['user.*']), await start(place, ['order.*'], root)];

@@ -8,6 +8,7 @@ import {
   type EngineProblem,
   isDeadLetterTopic,
   stagingOf,
+  TopicPattern,
 } from '../../../core/index.js';
 import { DelayService } from '../../delay/index.js';
 import { NodeReports } from '../../dispatcher/index.js';
@@ -65,6 +66,12 @@ export class OverviewService implements OnApplicationBootstrap {
     const dispatchers = views
       .map((view) => ({ ...view, deadLettersOpen: open.get(view.name) ?? 0 }))
       .sort((a, b) => b.oldestAgeMs - a.oldestAgeMs);
+    const unresponsive = allNodes.filter(({ isUnresponsive }) => isUnresponsive);
+    // Their listeners have not gone, and the advice to forget them would lose messages.
+    const hungClaims = unresponsive.flatMap(({ claims }) => claims);
+    const absent = views.filter(
+      (view) => isAbandoned(view) && !hungClaims.some(({ dispatcher }) => dispatcher === view.name),
+    );
     const problems: OverviewProblem[] = [
       ...storageProblems.map(({ topic, reason }): OverviewProblem => {
         const subject = topic === undefined ? 'The broker' : `Topic ${topic}`;
@@ -75,9 +82,9 @@ export class OverviewService implements OnApplicationBootstrap {
       }),
       ...(rejections === undefined ? [] : [{ kind: 'storage', severity: 'error', message: rejections } as const]),
       ...diskProblems(disk, totals.bytes, journals),
-      ...allNodes.filter(({ isUnresponsive }) => isUnresponsive).map(unresponsiveProblem),
-      ...(await Promise.all(views.filter(isAbandoned).map((view) => this.absentProblem(view)))),
-      ...dispatchers.flatMap(stoppedPatternProblems),
+      ...unresponsive.map(unresponsiveProblem),
+      ...(await Promise.all(absent.map((view) => this.absentProblem(view)))),
+      ...dispatchers.flatMap((view) => stoppedPatternProblems(view, hungClaims)),
       ...dispatchers.flatMap(dispatcherProblems),
       ...dispatchers.flatMap(conflictProblems),
       ...this.retention.conflicts.all.map((each): OverviewProblem => ({
@@ -142,9 +149,11 @@ function dispatcherProblems(view: Overview['dispatchers'][number]): OverviewProb
   return stuckProblems(view, systemClock.now());
 }
 
-function stoppedPatternProblems({ name: dispatcher, paused, stoppedPatterns = [] }: DispatcherView): OverviewProblem[] {
+function stoppedPatternProblems(view: DispatcherView, hungClaims: EngineNode['claims']): OverviewProblem[] {
+  const { name: dispatcher, paused, stoppedPatterns = [] } = view;
+  const hungTopics = hungClaims.filter((claim) => claim.dispatcher === dispatcher).map(({ topic }) => topic);
   return stoppedPatterns
-    .filter(({ lag }) => lag > 0)
+    .filter(({ pattern, lag }) => lag > 0 && !hungTopics.some((topic) => TopicPattern.of(pattern).matches(topic)))
     .map(({ pattern, lag }) => ({
       kind: 'absent',
       severity: paused ? 'warning' : 'error',
