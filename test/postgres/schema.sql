@@ -629,12 +629,15 @@ DECLARE
   v_list jsonb;
   v_events text[] := '{}';
   v_is_empty boolean := true;
+  v_oldest_open xid8;
+  v_first_intake xid8;
   v_has_intake boolean;
   v_budget integer := 48000;
   v_count bigint;
   v_out record;
   v_claims text[];
   v_row jsonb;
+  v_void text;
   v jsonb;
 BEGIN
   o_results := '{}';
@@ -680,7 +683,8 @@ BEGIN
         v_claim record;
       BEGIN
         IF h.is_paused THEN
-          DELETE FROM job_notes WHERE queue_id = h.id AND owner = '' AND name = 'drain' AND score < p_now - 600000 AND v -> 4 IS NULL;
+          DELETE FROM job_notes WHERE queue_id = h.id AND owner = '' AND name = 'drain' AND score < p_now - 600000
+            AND v -> 4 IS NULL;
           IF FOUND THEN
             h := job_read_settings(h);
             o_has_changed := true;
@@ -707,30 +711,39 @@ BEGIN
           v_is_empty := coalesce(v_claim.o_reason = '{}', false);
           IF v_claim.o_reason IS NOT NULL THEN
             v_row := CASE WHEN v_claim.o_reason = '"stopped"' THEN '{}' ELSE v_claim.o_reason END;
-            v_claims := v_claims || format('"%s":{"value":%s}', v_takers -> v_at -> 0, v_row);
-            v_at := v_at + 1;
+            -- The same holds for all further takers, unless the next round may promote a job or end a window.
+            v_count := CASE WHEN h.first_window_end IS NOT NULL OR h.counts[3] > 0 AND h.low_scores[3] <= p_now THEN 1
+              ELSE jsonb_array_length(v_takers) - v_at END;
+            FOR n IN v_at .. v_at + v_count - 1 LOOP
+              v_claims := v_claims || format('"%s":{"value":%s}', v_takers -> n -> 0, v_row);
+            END LOOP;
+            v_at := v_at + v_count;
             CONTINUE;
           END IF;
           o_rows := o_rows || v_claim.o_rows;
           v_count := cardinality(v_claim.o_ids);
           FOR n IN 1 .. v_count LOOP
             v_events := v_events || ('6,"event","active","jobId",' || v_claim.o_ids[n] || ',"prev","waiting"');
-            v_claims := v_claims || format('"%s":{"claim":%s}', v_takers -> v_at -> 0, h.seq - v_count + n);
+            v_claims := v_claims || format('"%s":{"claim":%s}', v_takers -> v_at -> 0,
+              h.seq - v_count + n);
             v_at := v_at + 1;
           END LOOP;
         END LOOP;
       END;
     WHEN 'drained' THEN
-      IF h.counts[1] + h.counts[2] + h.counts[5] = 0 AND (v_is_empty OR NOT (v ->> 2)::boolean) THEN
+      IF h.counts[1] + h.counts[2] + h.counts[5] = 0
+        AND (v_is_empty OR NOT (v ->> 2)::boolean) THEN
         v_events := v_events || '2,"event","drained"'::text;
       END IF;
     WHEN 'keep' THEN
-      h := job_keep(h, (v ->> 2)::integer, (v ->> 3)::float8, (v ->> 4)::float8, (v ->> 5)::float8);
+      h := job_keep(h, (v ->> 2)::integer, (v ->> 3)::float8, (v ->> 4)::float8,
+        (v ->> 5)::float8);
     WHEN 'metrics' THEN
       h := job_count_finished(h, v ->> 2, (v ->> 3)::float8, p_now, p_version);
     WHEN 'sweep' THEN
       DELETE FROM job_notes WHERE ctid = ANY (ARRAY(
-        SELECT ctid FROM job_notes WHERE list = job_note_list(h.id, '', v ->> 2) AND score <= (v ->> 3)::float8
+        SELECT ctid FROM job_notes WHERE list = job_note_list(h.id, '', v ->> 2)
+          AND score <= (v ->> 3)::float8
         ORDER BY score, seq LIMIT (v ->> 4)::integer));
     WHEN 'trim-log' THEN
       DELETE FROM job_notes WHERE ctid = ANY (ARRAY(
@@ -741,7 +754,8 @@ BEGIN
       v_count := h.event_count;
       h := job_trim_events(h, (v ->> 2)::float8);
       o_has_changed := o_has_changed OR h.event_count < v_count;
-      o_results := o_results || jsonb_build_object(v ->> 1, jsonb_build_object('value', v_count - h.event_count));
+      o_results := o_results || jsonb_build_object(v ->> 1,
+        jsonb_build_object('value', v_count - h.event_count));
     WHEN 'event-id' THEN
       v_row := jsonb_build_array(greatest(h.event_ms, p_now::bigint), (v ->> 2)::bigint);
       o_results := o_results || jsonb_build_object(v ->> 1, jsonb_build_object('value', v_row));
@@ -763,7 +777,8 @@ BEGIN
   v_list := coalesce(p -> 'events', '[]');
   FOR i IN 0 .. jsonb_array_length(v_list) - 1 LOOP
     v := v_list -> i;
-    h := job_put_events(h, p_now, (v ->> 0)::bigint, (v ->> 1)::bigint, job_text(v -> 2, p_blob, NULL));
+    h := job_put_events(h, p_now, (v ->> 0)::bigint, (v ->> 1)::bigint,
+      job_text(v -> 2, p_blob, NULL));
   END LOOP;
   v_count := cardinality(v_events);
   IF v_count > 0 THEN
@@ -773,15 +788,15 @@ BEGIN
     o_has_changed := true;
   END IF;
 
-  SELECT first.xid IS NOT NULL, least(first.xid, pg_snapshot_xmin(pg_current_snapshot()))
-  INTO v_has_intake, h.intake_from
-  FROM (
-    SELECT job_first_intake(h) OFFSET 0
-  ) first (xid);
+  -- This comes first, so the search sees the rows of every older transaction.
+  v_oldest_open := pg_snapshot_xmin(pg_current_snapshot());
+  v_first_intake := job_first_intake(h);
+  v_has_intake := v_first_intake IS NOT NULL;
   IF NOT o_has_changed THEN
     o_status := job_status(v_before, v_has_intake);
     RETURN;
   END IF;
+  h.intake_from := least(v_first_intake, v_oldest_open);
   -- Busy nodes would all take in the same rows, so only one at a time is told of them.
   IF v_has_intake AND v_clock - h.intake_offered_at BETWEEN 0 AND 25 THEN
     v_has_intake := false;
@@ -790,13 +805,13 @@ BEGIN
   END IF;
   h.reserved_by := NULL;
   h := job_find_ready_at(h);
-  PERFORM job_save_head(h);
+  v_void := job_save_head(h);
   o_status := job_status(h, v_has_intake);
   -- NOTIFY makes all commits wait for each other, so it is sent only if a waiting node needs it.
   IF h.ready_at < coalesce(v_before.ready_at, 'Infinity')
     OR h.event_seq <> v_before.event_seq AND h.events_watched_until > v_clock
   THEN
-    PERFORM pg_notify('mmmq_jobs_' || 'job_queues'::regclass::oid,
+    v_void := pg_notify('mmmq_jobs_' || 'job_queues'::regclass::oid,
       jsonb_build_array(h.key, job_status(h, false))::text);
   END IF;
 END $f$;
@@ -1073,6 +1088,7 @@ DECLARE
   v_owner text;
   v_name text;
   v_key text;
+  v_job_without_notes text;
   h job_queues;
   q jsonb;
 BEGIN
@@ -1081,21 +1097,32 @@ BEGIN
     IF (q ->> 1)::integer <> v_at THEN
       v_at := q ->> 1;
       h := p_heads[v_at];
+      v_job_without_notes := NULL;
     END IF;
     v_owner := q ->> 3;
     v_name := q ->> 4;
     v_key := q ->> 5;
     CASE q ->> 0
     WHEN 'job' THEN
-      SELECT version INTO v_answer FROM job_rows WHERE queue_id = h.id AND key = v_owner;
+      SELECT version,
+        CASE WHEN (SELECT true FROM job_notes WHERE queue_id = h.id AND owner = v_owner LIMIT 1) IS NULL THEN key END
+      INTO v_answer, v_job_without_notes FROM job_rows WHERE queue_id = h.id AND key = v_owner;
     WHEN 'note' THEN
-      SELECT version INTO v_answer FROM job_notes
-      WHERE queue_id = h.id AND owner = v_owner AND name = v_name AND key = v_key;
-      -- The node has assumed only that it exists.
-      IF FOUND AND q ->> 2 = '*' THEN v_answer := '*'; END IF;
+      IF v_owner = v_job_without_notes THEN
+        v_answer := NULL;
+      ELSE
+        SELECT version INTO v_answer FROM job_notes
+        WHERE queue_id = h.id AND owner = v_owner AND name = v_name AND key = v_key;
+        -- The node has assumed only that it exists.
+        IF FOUND AND q ->> 2 = '*' THEN v_answer := '*'; END IF;
+      END IF;
     WHEN 'note-count' THEN
-      SELECT count(*) INTO v_answer FROM (
-        SELECT FROM job_notes WHERE queue_id = h.id AND owner = v_owner AND name = v_name LIMIT v_key::bigint) found;
+      IF v_owner = v_job_without_notes THEN
+        v_answer := '0';
+      ELSE
+        SELECT count(*) INTO v_answer FROM (
+          SELECT FROM job_notes WHERE queue_id = h.id AND owner = v_owner AND name = v_name LIMIT v_key::bigint) found;
+      END IF;
     WHEN 'notes-of' THEN
       SELECT sum(hashtextextended(name || key, version)) INTO v_answer FROM job_notes
       WHERE queue_id = h.id AND owner = v_owner;
@@ -1107,7 +1134,8 @@ BEGIN
         WHERE client = v_owner ORDER BY number DESC LIMIT 1;
       END IF;
     WHEN 'jobs' THEN
-      SELECT sum(hashtextextended(key, version)) INTO v_answer FROM job_range(h.id, v_owner::integer, q -> 4);
+      SELECT sum(hashtextextended(key, version)) INTO v_answer
+      FROM job_range(h.id, v_owner::integer, q -> 4);
     WHEN 'notes' THEN
       SELECT sum(hashtextextended(key, version)) INTO v_answer
       FROM job_note_range(job_note_list(h.id, v_owner, v_name), q -> 5);
@@ -1119,11 +1147,13 @@ BEGIN
       INTO v_answer FROM unnest('{0,8}'::integer[]) part;
     WHEN 'notes-before' THEN
       SELECT count(*) INTO v_answer FROM job_notes
-      WHERE list = job_note_list(h.id, v_owner, v_name) AND (score, seq) < (v_key::float8, (q ->> 6)::bigint);
+      WHERE list = job_note_list(h.id, v_owner, v_name)
+        AND (score, seq) < (v_key::float8, (q ->> 6)::bigint);
     WHEN 'exists' THEN
       v_answer := CASE WHEN h.id IS NOT NULL THEN 'true' END;
     WHEN 'failed-children' THEN
-      SELECT true INTO v_answer FROM job_rows WHERE -queue_id = -h.id AND state = 6 AND has_parent LIMIT 1;
+      SELECT true INTO v_answer FROM job_rows WHERE -queue_id = -h.id AND state = 6
+        AND has_parent LIMIT 1;
     WHEN 'position' THEN
       v_answer := jsonb_build_array(h.event_ms, h.seq);
     WHEN 'last-id' THEN
@@ -1142,7 +1172,9 @@ BEGIN
     WHEN 'ancestors' THEN
       v_answer := job_ancestors(h, v_owner);
     END CASE;
-    IF v_answer IS DISTINCT FROM q ->> 2 THEN v_found := v_found || jsonb_build_array(i, v_answer); END IF;
+    IF v_answer IS DISTINCT FROM q ->> 2 THEN
+      v_found := v_found || jsonb_build_array(i, v_answer);
+    END IF;
   END LOOP;
   RETURN v_found;
 END $f$;
@@ -1323,7 +1355,10 @@ BEGIN
 END $f$;
 
 CREATE FUNCTION job_group_list(p_queue bigint, p_group text, p_kind text)
-RETURNS text LANGUAGE sql IMMUTABLE AS $f$ SELECT p_queue::text || ' ' || p_kind || ' ' || p_group $f$;
+RETURNS text LANGUAGE plpgsql IMMUTABLE STRICT AS $f$
+BEGIN
+  RETURN p_queue::text || ' ' || p_kind || ' ' || p_group;
+END $f$;
 
 CREATE FUNCTION job_has_intake(h job_queues)
 RETURNS boolean LANGUAGE plpgsql STABLE AS $f$
@@ -1440,10 +1475,13 @@ DECLARE
   v_over float8 := CASE WHEN p_count > 0 THEN h.counts[v_at] - floor(p_count) ELSE 0 END;
   v_aged float8 := CASE WHEN h.low_scores[v_at] <= p_until THEN ceil(p_max_aged) ELSE 0 END;
   v_seen integer := 0;
+  v_tids tid[];
   j record;
 BEGIN
   IF greatest(v_over, v_aged) <= 0 THEN RETURN; END IF;
-  FOR j IN SELECT key, score, seq, has_parent FROM job_rows
+  FOR j IN SELECT ctid, key, score, seq, has_parent,
+      (SELECT true FROM job_notes WHERE queue_id = h.id AND owner = finished.key LIMIT 1) AS has_notes
+    FROM job_rows finished
     WHERE list = job_list(h.id, p_state) AND (score, seq) >= (h.low_scores[v_at], h.low_seqs[v_at])
     ORDER BY score, seq LIMIT least(1000, greatest(v_over, v_aged))
   LOOP
@@ -1451,10 +1489,11 @@ BEGIN
     h.low_scores[v_at] := j.score;
     h.low_seqs[v_at] := j.seq;
     EXIT WHEN v_seen > v_over AND j.score > p_until OR p_state = 6 AND j.has_parent;
-    WITH notes AS (DELETE FROM job_notes WHERE queue_id = h.id AND owner = j.key)
-    DELETE FROM job_rows WHERE queue_id = h.id AND key = j.key;
+    IF j.has_notes THEN DELETE FROM job_notes WHERE queue_id = h.id AND owner = j.key; END IF;
+    v_tids := v_tids || j.ctid;
     h.counts[v_at] := h.counts[v_at] - 1;
   END LOOP;
+  DELETE FROM job_rows WHERE ctid = ANY (v_tids);
 END $f$;
 
 CREATE FUNCTION job_lease_intake(p_incarnation text, p_key text, p_rest_ms integer)
@@ -1515,9 +1554,11 @@ BEGIN
 END $f$;
 
 CREATE FUNCTION job_list(p_queue bigint, p_state integer, p_has_group boolean DEFAULT false)
-RETURNS bigint LANGUAGE sql IMMUTABLE AS $f$
-  SELECT p_queue * 16 + p_state + CASE WHEN p_has_group AND p_state < 2 THEN 8 ELSE 0 END
-$f$;
+RETURNS bigint LANGUAGE plpgsql IMMUTABLE AS $f$
+BEGIN
+  RETURN p_queue * 16 + p_state
+    + CASE WHEN p_has_group AND p_state < 2 THEN 8 ELSE 0 END;
+END $f$;
 
 CREATE FUNCTION job_lock_id(p_key text)
 RETURNS bigint LANGUAGE sql STABLE AS $f$ SELECT hashtextextended(p_key, 'job_queues'::regclass::oid::bigint) $f$;
@@ -1542,7 +1583,10 @@ BEGIN
 END $f$;
 
 CREATE FUNCTION job_note_list(p_queue bigint, p_owner text, p_name text)
-RETURNS text LANGUAGE sql IMMUTABLE AS $f$ SELECT p_queue::text || ' ' || p_name || ' ' || p_owner $f$;
+RETURNS text LANGUAGE plpgsql IMMUTABLE AS $f$
+BEGIN
+  RETURN p_queue::text || ' ' || p_name || ' ' || p_owner;
+END $f$;
 
 CREATE FUNCTION job_note_range(p_list text, r jsonb)
 RETURNS SETOF job_notes LANGUAGE plpgsql STABLE AS $f$
@@ -1874,16 +1918,22 @@ DECLARE
   v_results jsonb := '{}';
   v_rows jsonb := '[]';
   v_has_changed boolean;
+  v_last record;
   v_out record;
+  v_void text;
   h job_queues;
   v jsonb;
 BEGIN
-  PERFORM pg_advisory_xact_lock(job_lock_id(key))
-  FROM (SELECT key FROM unnest(p_client || p_keys) key ORDER BY key <> p_client, key COLLATE "C") in_order;
-  v_heads := job_heads(p_incarnation, p_keys);
-  IF EXISTS (SELECT FROM job_receipts WHERE client = p_client AND number >= p_number) THEN
-    RAISE EXCEPTION 'the node has given up this step';
+  v_void := pg_advisory_xact_lock(job_lock_id(p_client));
+  IF cardinality(p_keys) = 1 THEN
+    v_void := pg_advisory_xact_lock(job_lock_id(p_keys[1]));
+  ELSE
+    PERFORM pg_advisory_xact_lock(job_lock_id(key))
+    FROM (SELECT key FROM unnest(p_keys) key ORDER BY key COLLATE "C") in_order;
   END IF;
+  v_heads := job_heads(p_incarnation, p_keys);
+  SELECT number, floor INTO v_last FROM job_receipts WHERE client = p_client ORDER BY number DESC LIMIT 1;
+  IF v_last.number >= p_number THEN RAISE EXCEPTION 'the node has given up this step'; END IF;
   v_waited := clock_us() / 1000 - v_clock;
   v_clock := v_clock + v_waited;
   FOREACH h IN ARRAY v_heads LOOP
@@ -1895,12 +1945,18 @@ BEGIN
     v_bases := v_bases || h.last_id;
     v_ids := v_ids || h.id;
   END LOOP;
-  -- Every second part is a placeholder: the index of a base, a dot, and what to add to it.
-  SELECT string_agg(CASE WHEN n % 2 = 1 THEN part
-    ELSE (v_bases[split_part(part, '.', 1)::integer + 1] + split_part(part, '.', 2)::bigint)::text END, '')
-  INTO v_plan FROM unnest(string_to_array(p_plan, p_marker)) WITH ORDINALITY AS parts (part, n);
+  IF strpos(p_plan, p_marker) = 0 THEN
+    v_plan := p_plan;
+  ELSE
+    -- Every second part is a placeholder: the index of a base, a dot, and what to add to it.
+    SELECT string_agg(CASE WHEN n % 2 = 1 THEN part
+      ELSE (v_bases[split_part(part, '.', 1)::integer + 1] + split_part(part, '.', 2)::bigint)::text END, '')
+    INTO v_plan FROM unnest(string_to_array(p_plan, p_marker)) WITH ORDINALITY AS parts (part, n);
+  END IF;
 
-  IF job_has_linked_intake(v_heads, v_plan -> 'links') THEN RETURN job_response('intake', v_heads); END IF;
+  IF v_plan -> 'links' <> '[[]]' AND job_has_linked_intake(v_heads, v_plan -> 'links') THEN
+    RETURN job_response('intake', v_heads);
+  END IF;
   v_list := v_plan -> 'afterIntake';
   FOR i IN 0 .. jsonb_array_length(v_list) - 1 LOOP
     IF job_has_intake(v_heads[(v_list ->> i)::integer]) THEN RETURN job_response('intake', v_heads); END IF;
@@ -1910,7 +1966,8 @@ BEGIN
     SELECT array_agg(to_jsonb(n - 1)) INTO v_found
     FROM jsonb_array_elements(v_plan -> 'endedAttempts') WITH ORDINALITY ended (e, n)
     WHERE coalesce(
-      (SELECT false FROM job_rows WHERE queue_id = v_ids[(e ->> 0)::integer] AND key = e ->> 1 FOR UPDATE SKIP LOCKED),
+      (SELECT false FROM job_rows WHERE queue_id = v_ids[(e ->> 0)::integer] AND key = e ->> 1
+        FOR UPDATE SKIP LOCKED),
       (SELECT true FROM job_rows WHERE queue_id = v_ids[(e ->> 0)::integer] AND key = e ->> 1));
   END IF;
   IF cardinality(v_found) > 0 THEN
@@ -1918,8 +1975,10 @@ BEGIN
     RETURN job_response('held', v_heads) || jsonb_build_object('held', v_found);
   END IF;
 
-  -- A statement of its own has a new snapshot.
-  SELECT job_differences(v_heads, v_plan -> 'questions') INTO v_found;
+  IF v_plan -> 'questions' <> '[]' THEN
+    -- A statement of its own has a new snapshot.
+    SELECT job_differences(v_heads, v_plan -> 'questions') INTO v_found;
+  END IF;
   IF cardinality(v_found) > 0 THEN
     SET LOCAL synchronous_commit = off;
     FOREACH h IN ARRAY v_heads LOOP
@@ -1928,9 +1987,11 @@ BEGIN
       h.reserved_until := clock_us() / 1000 + (v_plan ->> 'reserveMs')::bigint;
       PERFORM job_save_head(h);
     END LOOP;
-    IF cardinality(v_found) <= 200 THEN SELECT job_answers(v_heads, v_plan -> 'questions', v_found) INTO v; END IF;
-    RETURN job_response('conflict', v_heads)
-      || jsonb_build_object('answers', CASE WHEN cardinality(v_found) <= 200 AND pg_column_size(v) < 48000 THEN v END);
+    IF cardinality(v_found) <= 200 THEN
+      SELECT job_answers(v_heads, v_plan -> 'questions', v_found) INTO v;
+    END IF;
+    RETURN job_response('conflict', v_heads) || jsonb_build_object('answers',
+      CASE WHEN cardinality(v_found) <= 200 AND pg_column_size(v) < 48000 THEN v END);
   END IF;
 
   v_has_changed := v_plan ? 'mustWrite';
@@ -1940,8 +2001,8 @@ BEGIN
     v_has_changed := true;
   END LOOP;
   FOR i IN 1 .. cardinality(v_heads) LOOP
-    v_out := job_apply(v_heads[i], v_plan -> 'queues' -> i - 1, p_blob, (v_plan ->> 'now')::float8, v_bases[1] + 1,
-      v_bases[1] + (v_plan ->> 'seqs')::bigint);
+    v_out := job_apply(v_heads[i], v_plan -> 'queues' -> i - 1, p_blob, (v_plan ->> 'now')::float8,
+      v_bases[1] + 1, v_bases[1] + (v_plan ->> 'seqs')::bigint);
     v_statuses := v_statuses || jsonb_build_array(v_out.o_status);
     v_results := v_results || v_out.o_results;
     v_rows := v_rows || v_out.o_rows;
@@ -1949,11 +2010,14 @@ BEGIN
   END LOOP;
   v := jsonb_build_object('bases', v_bases, 'results', v_results);
   IF v_has_changed THEN
-    PERFORM job_put_receipt(p_client, p_number, p_number, NULL, v);
+    -- A node needs only its last receipt.
+    WITH seen AS (DELETE FROM job_receipts WHERE client = p_client AND number >= v_last.floor AND number < p_number)
+    INSERT INTO job_receipts (client, number, floor, result) VALUES (p_client, p_number, p_number, v);
     -- Each is [client, number, floor, outcome, the number of the action that gives the result].
     v_list := v_plan -> 'receipts';
     FOR i IN 0 .. jsonb_array_length(v_list) - 1 LOOP
-      PERFORM job_put_receipt(r ->> 0, (r ->> 1)::bigint, (r ->> 2)::bigint, r ->> 3, v_results -> (r ->> 4))
+      PERFORM job_put_receipt(r ->> 0, (r ->> 1)::bigint,
+        (r ->> 2)::bigint, r ->> 3, v_results -> (r ->> 4))
       FROM (SELECT v_list -> i) one (r);
     END LOOP;
   END IF;
@@ -2258,4 +2322,4 @@ BEGIN
   END IF;
 END $f$;
 
-INSERT INTO broker_version VALUES (1), (-2), (-3), (-4), (-5), (-6);
+INSERT INTO broker_version VALUES (1), (-2), (-3), (-4), (-5), (-6), (-7);

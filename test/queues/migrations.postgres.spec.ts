@@ -1,6 +1,6 @@
 import { afterAll, beforeEach, describe, expect, it } from '@jest/globals';
 import { Database } from '../../src/engines/postgres/database.js';
-import { JOB_MIGRATIONS } from '../../src/queues/postgres/schema/migrations.js';
+import { JOB_MIGRATIONS, requiredOf } from '../../src/queues/postgres/schema/migrations.js';
 import { prepareQueues } from '../../src/queues/postgres/schema/prepare-queues.js';
 import { newSchemaName, postgresOptions, sql } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
@@ -29,6 +29,14 @@ afterAll(() => server.stop());
 async function startWith(later, options = {}) {
   const database = new Database(postgresOptions(url, schema, options), SILENT);
   await prepareQueues(database, SILENT, [...JOB_MIGRATIONS, ...later]).finally(() => database.close());
+}
+
+async function roleThatOwnsNothing() {
+  const role = await server.createRole(url);
+  await sql(url, `GRANT USAGE ON SCHEMA ${schema} TO ${role.name}`);
+  for (const objects of ['TABLES', 'SEQUENCES'])
+    await sql(url, `GRANT ALL ON ALL ${objects} IN SCHEMA ${schema} TO ${role.name}`);
+  return role;
 }
 
 const laterVersions = async () =>
@@ -75,14 +83,43 @@ describe('a schema that has jobs', () => {
   });
 
   it('needs its owner for a later migration, and only for that', async () => {
-    const role = await server.createRole(url);
-    await sql(url, `GRANT USAGE ON SCHEMA ${schema} TO ${role.name}`);
-    for (const objects of ['TABLES', 'SEQUENCES'])
-      await sql(url, `GRANT ALL ON ALL ${objects} IN SCHEMA ${schema} TO ${role.name}`);
+    const role = await roleThatOwnsNothing();
     const remedy = `open a queue once as the schema's owner, which is the role ${new URL(url).username}`;
     await expect(startWith([FIRST], { url: role.url })).rejects.toThrow(remedy);
 
     await startWith([FIRST]);
     await expect(startWith([FIRST], { url: role.url })).resolves.toBeUndefined();
+  });
+});
+
+describe('a schema without the optional migration', () => {
+  const hasIt = async () => (await sql(url, `SELECT FROM ${schema}.broker_version WHERE version = -7`)).length > 0;
+
+  beforeEach(async () => {
+    schema = newSchemaName();
+    const database = new Database(postgresOptions(url, schema), SILENT);
+    await prepareQueues(database, SILENT, requiredOf(JOB_MIGRATIONS)).finally(() => database.close());
+  });
+
+  it('serves a guest and a role that cannot apply it, which goes on when the owner does', async () => {
+    const limited = await openNode((await roleThatOwnsNothing()).url, schema);
+    await limited.call('addJobs', QUEUE, [newJob('old', '0')]);
+    const guest = await openNode(url, schema, { isGuest: true });
+
+    expect(await guest.call('count', QUEUE, ['waiting'])).toEqual([1]);
+    expect(limited.problems).toEqual([expect.stringContaining("open a queue once as the schema's owner")]);
+    expect(await hasIt()).toBe(false);
+
+    await startWith([]);
+    expect(await hasIt()).toBe(true);
+    expect(await limited.work('take', QUEUE, TAKER)).toMatchObject({ job: { name: 'old' } });
+  });
+
+  it.each(['job_store', 'job_store, broker_version'])('serves such a role after a TRUNCATE of %s', async (tables) => {
+    await sql(url, `SET search_path = ${schema}; TRUNCATE ${tables}`);
+    const limited = await openNode((await roleThatOwnsNothing()).url, schema);
+
+    expect(await limited.call('addJobs', QUEUE, [newJob('new', '0')])).toEqual(['1']);
+    expect(await hasIt()).toBe(false);
   });
 });

@@ -4,9 +4,9 @@ import { newSchemaName, sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { type Node, postgresNodes } from './support/postgres-nodes.js';
 import { intercept, LOST, watch } from './support/round-trips.js';
-import { newJob, QUEUE, TAKER } from './support/store-fixture.js';
+import { finishOf, newJob, QUEUE, TAKER } from './support/store-fixture.js';
 
-/* The guards of job_claim, job_step and job_settle that ordinary and random calls rarely reach. */
+/* The guards of the SQL functions that ordinary and random calls rarely reach. */
 
 const DAY_MS = 86_400_000;
 const server = await PostgresServer.start();
@@ -32,6 +32,10 @@ afterAll(() => server.stop());
 
 const add = async (name: string, data = '0') => (await node.call('addJobs', QUEUE, [newJob(name, data)]))[0];
 const storedNames = async () => (await sql(url, `SELECT name FROM ${schema}.queue_jobs ORDER BY id`)).flat();
+
+/** @returns the names of the jobs that the takes of one batch get */
+const takeTogether = (count: number) =>
+  Promise.all(Array.from({ length: count }, async () => (await node.work('take', QUEUE, TAKER)).job?.name));
 
 function untilWaitingForLocks(sessions: number) {
   const count = `SELECT count(*)::int FROM pg_stat_activity
@@ -71,6 +75,37 @@ describe('a claim', () => {
     expect(await node.work('take', QUEUE, limited)).toEqual({ rateLimitedMs: expect.any(Number) });
   });
 
+  it('promotes a further page of due jobs for each taker that gets none', async () => {
+    const due = Array.from({ length: 1_001 }, () => newJob('due', '0', { delay: 1, timestamp: 1 }));
+    await node.call('addJobs', QUEUE, due);
+    await node.call('pause', QUEUE, true);
+
+    expect(await takeTogether(2)).toEqual([undefined, undefined]);
+    expect(await node.call('count', QUEUE, ['delayed'])).toEqual([0]);
+  });
+
+  it("ends a further page of groups' windows for each taker that gets none", async () => {
+    const now = Date.now();
+    const clock = jest.spyOn(Date, 'now').mockReturnValue(now);
+    await node.call('setGroupLimits', QUEUE, { rate: { max: 1, duration: DAY_MS } });
+    await node.call(
+      'addJobs',
+      QUEUE,
+      Array.from({ length: 100 }, (_, n) => newJob('job', '0', { group: `group${n}` })),
+    );
+    await takeTogether(100);
+    clock.mockReturnValue(now + 1);
+    await node.call(
+      'addJobs',
+      QUEUE,
+      ['one', 'two'].map((name) => newJob(name, '0', { group: 'last' })),
+    );
+    await takeTogether(1);
+    clock.mockReturnValue(now + 2 * DAY_MS);
+
+    expect(await takeTogether(3)).toEqual([undefined, 'two', undefined]);
+  });
+
   it("returns no more under the lock than a frozen node's socket takes", async () => {
     const data = Array.from({ length: 30 }, (_, index) => JSON.stringify(String(index).padEnd(10_000, '.')));
     for (const each of data) await add('large', each);
@@ -108,6 +143,44 @@ describe('a step', () => {
     await node.call('addJobs', QUEUE, [newJob('child', '0', { parent: { queue: QUEUE, id } })]);
 
     expect((await other.query('SELECT mode FROM commits')).rows).toEqual([{ mode: 'on' }]);
+  });
+
+  it('keeps only the last receipt of its node', async () => {
+    for (const name of ['one', 'two', 'three']) await add(name);
+
+    expect((await other.query('SELECT number FROM job_receipts')).rows).toHaveLength(1);
+  });
+
+  it('deletes the notes of the finished jobs that it removes, and no others', async () => {
+    for (const name of ['one', 'two']) {
+      const id = await add(name);
+      await node.call('addLog', QUEUE, id, name, 0);
+      await takeTogether(1);
+      await node.work('complete', QUEUE, { ...finishOf(id, true), keep: { count: 1 } }, 'null');
+    }
+
+    expect(await storedNames()).toEqual(['two']);
+    expect((await other.query("SELECT DISTINCT owner FROM job_notes WHERE owner <> ''")).rows).toEqual([
+      { owner: '2' },
+    ]);
+  });
+
+  it.each([
+    ['that job', 2],
+    ['a job without notes that has its id in another queue', 1],
+  ])("finds a job's note after a question for %s", async (_, position) => {
+    for (const queue of ['bull:a', 'bull:b']) await node.call('addJobs', queue, [newJob('job', '0')]);
+    await node.call('addLog', 'bull:b', '1', 'line', 0);
+    const questions = [
+      ['job', position, null, '1', 0],
+      ['note-count', 2, '0', '1', 'log', 5],
+    ];
+    const { rows } = await other.query(
+      "SELECT (job_differences(job_heads(incarnation, '{bull:a,bull:b}'), $1))[2] AS second FROM job_store",
+      [JSON.stringify(questions)],
+    );
+
+    expect(rows).toEqual([{ second: [1, '1'] }]);
   });
 
   it("ignores a reservation that began while the database's clock was ahead", async () => {

@@ -10,7 +10,10 @@ function mutantsOf(sqlFunction: string, file: string) {
 }
 
 const claim = mutantsOf('job_claim', '0004-job-claim.sql.ts');
-const step = mutantsOf('job_step', '0005-job-step.sql.ts');
+const step = mutantsOf('job_step', '0007-job-step.sql.ts');
+const apply = mutantsOf('job_apply', '0007-job-apply.sql.ts');
+const differences = mutantsOf('job_differences', '0007-questions.sql.ts');
+const keep = mutantsOf('job_keep', '0007-keep.sql.ts');
 const early = mutantsOf('job_step_early', '0005-early-release.sql.ts');
 const flush = mutantsOf('job_flush', '0005-early-release.sql.ts');
 const response = mutantsOf('job_response', '0005-early-release.sql.ts');
@@ -54,10 +57,16 @@ export const JOB_SQL_MUTANTS: readonly Mutant[] = [
   claim("times a lock by the node's clock", 'nodes', 'v_clock + (t ->> ', 'p_now + (t ->> '),
   claim('returns any number of bytes under the lock', 'steps', 'p_budget := p_budget - pg_column_size(v_row);', ''),
 
-  step('does not lock its queues', 'nodes', 'unnest(p_client || p_keys)', 'unnest(ARRAY[p_client])'),
-  step('does not lock its client', 'steps', 'unnest(p_client || p_keys)', 'unnest(p_keys)'),
-  step('locks its queues in the order of the plan', 'steps', ' ORDER BY key <> p_client, key COLLATE "C"', ''),
-  step('stores a step that its node has given up', 'steps', 'AND number >= p_number', 'AND number = p_number'),
+  step('does not lock its only queue', 'nodes', 'v_void := pg_advisory_xact_lock(job_lock_id(p_keys[1]));', 'NULL;'),
+  step(
+    'locks only the first of its queues',
+    'steps',
+    'IF cardinality(p_keys) = 1 THEN',
+    'IF cardinality(p_keys) > 0 THEN',
+  ),
+  step('does not lock its client', 'steps', 'v_void := pg_advisory_xact_lock(job_lock_id(p_client));', ''),
+  step('locks its queues in the order of the plan', 'steps', ' ORDER BY key COLLATE "C"', ''),
+  step('stores a step that its node has given up', 'steps', 'v_last.number >= p_number', 'v_last.number = p_number'),
   step('ignores a reservation', 'nodes', "RETURN job_response('reserved', v_heads);", 'NULL;'),
   step('obeys a reservation of a clock that was ahead', 'steps', 'v_clock BETWEEN 0 AND 5000', 'v_clock >= 0'),
   step(
@@ -70,8 +79,8 @@ export const JOB_SQL_MUTANTS: readonly Mutant[] = [
   step(
     'writes although one answer differs',
     'twins',
-    'INTO v_found;\n  IF cardinality(v_found) > 0',
-    'INTO v_found;\n  IF cardinality(v_found) > 1',
+    'INTO v_found;\n  END IF;\n  IF cardinality(v_found) > 0',
+    'INTO v_found;\n  END IF;\n  IF cardinality(v_found) > 1',
   ),
   step(
     'commits without waiting for the disk',
@@ -79,8 +88,30 @@ export const JOB_SQL_MUTANTS: readonly Mutant[] = [
     "  v_has_changed := v_plan ? 'mustWrite';",
     "  SET LOCAL synchronous_commit = off;\n  v_has_changed := v_plan ? 'mustWrite';",
   ),
-  step('stores no receipt of its own', 'nodes', 'PERFORM job_put_receipt(p_client, p_number, p_number, NULL, v);', ''),
+  step(
+    'stores no receipt of its own',
+    'nodes',
+    'VALUES (p_client, p_number, p_number, v);',
+    "SELECT '', 0, 0, v WHERE false;",
+  ),
+  step('keeps its earlier receipts', 'steps', 'number >= v_last.floor', 'number > v_last.floor'),
   step("stores no receipts of a broker's clients", 'nodes', "v_list := v_plan -> 'receipts';", "v_list := '[]';"),
+
+  apply(
+    'promotes only for the first taker without a job',
+    'steps',
+    'IS NOT NULL OR ${HAS_DUE_JOB} THEN 1',
+    'IS NOT NULL THEN 1',
+  ),
+  apply(
+    'ends windows only for the first taker without a job',
+    'steps',
+    'CASE WHEN h.first_window_end IS NOT NULL OR',
+    'CASE WHEN',
+  ),
+  differences("overlooks a job's notes", 'steps', 'LIMIT 1) IS NULL THEN key END', 'LIMIT 0) IS NULL THEN key END'),
+  differences('confuses the jobs of two queues', 'steps', 'v_job_without_notes := NULL;', ''),
+  keep("leaves a removed job's notes", 'steps', 'IF j.has_notes THEN', 'IF false THEN'),
 
   settle('does not wait for a running step', 'steps', 'PERFORM pg_advisory_xact_lock(job_lock_id(p_client));', ''),
   settle(

@@ -9,7 +9,7 @@ import { ACTIVITY, SLOT, STATE, TOTALS } from './0004-names.js';
 export const JOB_RULES: string = [
   JOB_CLAIM,
   // The action `keep`: `removeOnComplete` and `removeOnFail`. It deletes the oldest finished jobs that exceed the count
-  // or the age, with their notes.
+  // or the age, with their notes. `0007-keep.sql.ts` replaces it.
   `
 -- applyKeepRule, for 1,000 jobs at most. Removing a failed child can release its parent, which only the rules do.
 CREATE FUNCTION job_keep(INOUT h job_queues, p_state integer, p_count float8, p_until float8, p_max_aged float8)

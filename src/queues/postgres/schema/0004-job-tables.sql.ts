@@ -96,7 +96,7 @@ CREATE TABLE job_queues (
 ) WITH (vacuum_truncate = false, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 2000);
 `,
   // The number of the list that holds a queue's jobs in one state. The column `list` stores it, and every scan by
-  // position uses it.
+  // position uses it. `0007-lists.sql.ts` replaces it, `job_group_list` and `job_note_list`.
   `
 -- Waiting jobs with a group have lists of their own, so the next job without one is found directly.
 CREATE FUNCTION job_list(p_queue bigint, p_state integer, p_has_group boolean DEFAULT false) RETURNS bigint

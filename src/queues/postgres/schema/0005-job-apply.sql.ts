@@ -23,6 +23,7 @@ const TRIM_LOG = { owner: 2, keepCount: 3 } as const;
 /**
  * Writes one queue's part of a plan, after `job_step` has locked the queue and checked the answers. Compared with
  * migration 0004, it erases a removed job's notes, obeys a drain, trims a job's log and calls `job_first_intake`.
+ * `0007-job-apply.sql.ts` replaces it.
  */
 export const JOB_APPLY: string = [
   `

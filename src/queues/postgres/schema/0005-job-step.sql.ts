@@ -3,7 +3,7 @@ import { JOB_APPLY } from './0005-job-apply.sql.js';
 
 /**
  * The checked write of job queues. Compared with migration 0004, it also waits for intake that links to its queues.
- * `queues/postgres/step.ts` describes the plan.
+ * `queues/postgres/step.ts` describes the plan. `0007-job-step.sql.ts` replaces it.
  */
 export const JOB_REVISIONS: string = [
   // The outcome is `stored` or `unchanged`, or else the reason why the plan was refused: `reserved`, `intake`, `held`

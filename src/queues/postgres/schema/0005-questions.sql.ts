@@ -50,7 +50,7 @@ BEGIN
 END $f$;
 `,
   // The check of `job_step`, and the first half of `job_read`. The kinds `descendants` and `ancestors` are new. For
-  // them, `v_owner` is the job's key.
+  // them, `v_owner` is the job's key. `0007-questions.sql.ts` replaces it.
   `
 CREATE OR REPLACE FUNCTION job_differences(p_heads job_queues[], p_questions jsonb)\
  RETURNS jsonb[] LANGUAGE plpgsql STABLE AS $f$

@@ -8,7 +8,7 @@ import {
 
 /**
  * Checks, without changing anything, that an application has stored job queues in this version's format. A guest, such
- * as the CLI, applies no migration but calls the functions of all that it knows. So each of those must have been
+ * as the CLI, applies no migration but calls the functions of the given ones. So each of those must have been
  * applied. Like an older node, it ignores later ones.
  * @throws {MmmqError} with the remedy
  */

@@ -10,6 +10,16 @@ import { JOB_INTAKE } from './0005-intake.sql.js';
 import { JOB_REVISIONS } from './0005-job-step.sql.js';
 import { JOB_QUESTIONS } from './0005-questions.sql.js';
 import { JOB_SERVER_CHECKS } from './0005-server-checks.sql.js';
+import { JOB_APPLY } from './0007-job-apply.sql.js';
+import { JOB_CHECKED_WRITE } from './0007-job-step.sql.js';
+import { JOB_KEEP } from './0007-keep.sql.js';
+import { HAS_JOB_LISTS, JOB_LISTS } from './0007-lists.sql.js';
+import { JOB_DIFFERENCES } from './0007-questions.sql.js';
+
+export interface JobMigration extends Migration {
+  /** Set if it only makes calls faster, so that a node or a guest also works without it. */
+  readonly isOptional?: true;
+}
 
 /**
  * The migrations of job queues, in order. The engine never applies them. Migration 0003 is in the engine's folder
@@ -18,7 +28,7 @@ import { JOB_SERVER_CHECKS } from './0005-server-checks.sql.js';
  * A version is the negated number of its migration. Older nodes ignore such a row, so they keep running during a
  * deploy. A new migration must therefore still serve their calls.
  */
-export const JOB_MIGRATIONS: readonly Migration[] = [
+export const JOB_MIGRATIONS: readonly JobMigration[] = [
   { version: -3, sql: QUEUES },
   {
     version: -4,
@@ -26,4 +36,14 @@ export const JOB_MIGRATIONS: readonly Migration[] = [
     firstRow: { table: 'job_store', describes: ['job_queues', 'job_rows', 'job_notes'] },
   },
   { version: -5, sql: JOB_GROUPS + JOB_QUESTIONS + JOB_SERVER_CHECKS + JOB_EARLY_RELEASE + JOB_INTAKE + JOB_REVISIONS },
+  {
+    version: -7,
+    sql: JOB_LISTS + JOB_DIFFERENCES + JOB_KEEP + JOB_APPLY + JOB_CHECKED_WRITE,
+    isPresent: HAS_JOB_LISTS,
+    isOptional: true,
+  },
 ];
+
+export function requiredOf(migrations: readonly JobMigration[]): JobMigration[] {
+  return migrations.filter(({ isOptional }) => isOptional !== true);
+}

@@ -7,14 +7,13 @@ import {
   type EngineLogger,
   grantsOf,
   migrate,
-  type Migration,
   prepareSchema,
   unfinishedMigration,
   unusable,
 } from '../../../engines/postgres/queues/index.js';
 import { assertHasQueues } from './existing-queues.js';
 import { COPY_GRANTS } from './grants.sql.js';
-import { JOB_MIGRATIONS } from './migrations.js';
+import { JOB_MIGRATIONS, type JobMigration, requiredOf } from './migrations.js';
 
 const OWNER = "SELECT relowner::regrole FROM pg_class WHERE oid = 'broker_version'::regclass";
 const READY_LOG = `FROM topics, cluster WHERE name = $1 AND (NOT is_importing OR import_id LIKE '%${BESIDE_JOBS}')`;
@@ -27,20 +26,20 @@ const READY_LOG = `FROM topics, cluster WHERE name = $1 AND (NOT is_importing OR
 export async function prepareQueues(
   database: Database,
   logger: EngineLogger,
-  migrations: readonly Migration[] = JOB_MIGRATIONS,
+  migrations: readonly JobMigration[] = JOB_MIGRATIONS,
 ): Promise<void> {
   const { schema, isGuest } = database.options;
-  if (isGuest === true) return assertHasQueues(database, migrations);
+  if (isGuest === true) return assertHasQueues(database, requiredOf(migrations));
   const user = await prepareSchema(database, logger, true);
   let isCurrent = false;
   try {
     const applied = (await database.query('SELECT version FROM broker_version')).map(([version]) => Number(version));
     const missing = migrations.filter(({ version }) => !applied.includes(version));
-    if (missing.length > 0) await migrate(database, missing, COPY_GRANTS);
+    if (missing.length > 0) await applyMissing(database, logger, missing);
     isCurrent = true;
     await database.query('SELECT FROM job_store, job_queues, job_rows, job_notes, queue_last_read LIMIT 0');
     // A tool that empties all tables but those of migrations also deletes the one row of `job_store`. Restore it.
-    if ((await database.query('SELECT 1 FROM job_store')).length === 0) await migrate(database, migrations);
+    if ((await database.query('SELECT 1 FROM job_store')).length === 0) await migrate(database, requiredOf(migrations));
   } catch (error) {
     if (serverErrorOf(error).sqlState !== SqlState.NO_PERMISSION) throw error;
     if (isCurrent) throw deniedError(database, user, grantsOf(schema, user));
@@ -61,4 +60,20 @@ export async function prepareQueues(
     [QUEUES_LOG],
   );
   if (row?.[0] === 't') throw unfinishedMigration(database);
+}
+
+/** A role that may not apply the optional migrations goes on without them. */
+async function applyMissing(database: Database, logger: EngineLogger, missing: readonly JobMigration[]): Promise<void> {
+  try {
+    await migrate(database, missing, COPY_GRANTS);
+  } catch (error) {
+    if (serverErrorOf(error).sqlState !== SqlState.NO_PERMISSION) throw error;
+    const required = requiredOf(missing);
+    // If only their rows in `broker_version` are gone, any role can record them again.
+    if (required.length > 0) await migrate(database, required, COPY_GRANTS);
+    logger.warn(
+      `schema ${database.options.schema} lacks an optional migration of the job queues, so each job costs the ` +
+        "database more CPU time; to apply it, open a queue once as the schema's owner",
+    );
+  }
 }
