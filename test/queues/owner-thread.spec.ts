@@ -299,6 +299,7 @@ describe("the owner's thread", () => {
     await owner.run('work');
     await app.seen(/a blocked/);
     const socket = await new PrivateSockets(app.dir).connect('queues');
+    writeFrame(socket, PING, 'the key of another application');
     await app.create('first');
     await app.seen(/a blocked/, 2);
     socket.on('error', () => undefined).destroy();
