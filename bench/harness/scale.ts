@@ -48,9 +48,14 @@ export interface PostgresJobSizes {
   readonly soakSeconds: number;
 }
 
-/** The durations of the `fleet` benchmark: one warm-up, and then `measureMs` per round. */
+/** The durations of the fleets: one warm-up, and then `leadInMs` and `measureMs` per round. */
 export interface FleetTimes {
+  readonly rounds: number;
+  /** V8 takes this long to optimize a fleet's processes on two cores. */
   readonly warmUpMs: number;
+  /** The warm-up of publishers that run without workers. */
+  readonly publisherWarmUpMs: number;
+  readonly leadInMs: number;
   readonly measureMs: number;
   /** The part of `measureMs` for which a worker blocks its event loop, if that option is set. */
   readonly blockMs: number;
@@ -108,7 +113,7 @@ export const FULL: Scale = {
   outboxSoakSeconds: 1_800,
   outbox: { events: 4_000, eventsForOneWorker: 300, scopes: 1_000, resolved: 1_000_000, hot: 100_000, blocked: 10_000 },
   jobs: { warmUp: 5_000, empty: 20_000, slow: 4_800, idle: 400, waiting: 1_000_000, calls: 1_000 },
-  fleet: { warmUpMs: 4_000, measureMs: 2_500, blockMs: 2_000 },
+  fleet: { rounds: 6, warmUpMs: 60_000, publisherWarmUpMs: 4_000, leadInMs: 1_000, measureMs: 2_500, blockMs: 2_000 },
   postgresJobs: {
     contended: 10_000,
     contendedMs: 3_000,
@@ -136,6 +141,6 @@ export const TINY: Scale = {
   outboxSoakSeconds: 30,
   outbox: { events: 300, eventsForOneWorker: 300, scopes: 100, resolved: 1_000, hot: 500, blocked: 100 },
   jobs: { warmUp: 100, empty: 1_500, slow: 320, idle: 10, waiting: 2_000, calls: 10 },
-  fleet: { warmUpMs: 200, measureMs: 500, blockMs: 200 },
+  fleet: { rounds: 1, warmUpMs: 200, publisherWarmUpMs: 200, leadInMs: 100, measureMs: 500, blockMs: 200 },
   postgresJobs: { contended: 2_000, contendedMs: 500, fewStored: 200, manyStored: 2_000, commits: 5, soakSeconds: 6 },
 };

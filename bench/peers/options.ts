@@ -30,9 +30,9 @@ export const PEER_OPTIONS: { readonly [Key in keyof PeerOptions]: OwnOptions<Pee
   soakSeconds: integerOption('job-soak', 'soak-seconds', 'duration of job-soak (default: 1800)'),
   outboxSoakSeconds: integerOption('outbox-soak', 'outbox-soak-seconds', 'duration of outbox-soak (default: 1800)'),
   engineCommitMs: integerOption(
-    ['postgres-publish', 'postgres-delivery'],
+    ['event-fleet', 'postgres-publish', 'postgres-delivery'],
     'commit-ms',
-    'delay of each commit in postgres-publish and postgres-delivery, in milliseconds',
+    'delay of each commit in event-fleet, postgres-publish and postgres-delivery, in milliseconds',
   ),
   fleet: FLEET_OPTIONS,
 };

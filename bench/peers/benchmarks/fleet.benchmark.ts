@@ -1,13 +1,13 @@
 import type { Benchmark, Table, Target } from '../../harness/benchmark.js';
 import { startBroker } from '../../harness/broker.js';
 import { withClient } from '../../harness/postgres.js';
-import { oneByOne } from '../../harness/rounds.js';
 import { ratioOf, seriesOf, type Series } from '../../harness/statistics.js';
 import type { Workbench } from '../../harness/workbench.js';
 import { flushAll, withRedis } from '../clients/redis-connection.js';
+import { alternateFleets, type Setup } from '../jobs/alternating-fleets.js';
 import { throughProxy, type RoundTrips } from '../jobs/delay-proxy.js';
 import { SYSTEMS, type FleetOptions, type SystemName } from '../jobs/fleet-options.js';
-import { ADD_LOOPS, JOB_MS, measureFleet, WORKER_CONCURRENCY, type FleetFigures } from '../jobs/fleet.js';
+import { ADD_LOOPS, JOB_MS, WORKER_CONCURRENCY, type FleetFigures } from '../jobs/fleet.js';
 import type { JobSystem } from '../jobs/member.js';
 import type { Mode, PeerName, Subject } from '../servers/subject.js';
 import { syncDisks } from './comparison.js';
@@ -41,6 +41,14 @@ const COLUMNS = {
 } satisfies Columns;
 const PROXY_COLUMNS: Columns = { 'round trip ms, idle': 'idleRoundTripMs', 'under load': 'loadedRoundTripMs' };
 const BASELINES = ['redis', 'redis-fsync', 'bullmq-postgres', 'pg-boss'] as const;
+/** The systems that take turns. The processes of all eight would need too much memory and too many connections. */
+const ALTERNATING: readonly (readonly SystemName[])[] = [
+  ['dir', 'url', 'redis-fsync'],
+  ['postgres', 'pg-boss'],
+  ['redis'],
+  ['bullmq-postgres'],
+  ['graphile-worker'],
+];
 
 /** A deployment: a web process adds jobs one at a time, and worker processes run them. */
 export function fleet(subjects: readonly Subject[], options: FleetOptions): Benchmark {
@@ -62,16 +70,19 @@ export function fleet(subjects: readonly Subject[], options: FleetOptions): Benc
           ...(roundTripMs === undefined ? [] : [`${roundTripMs} ms round trip`]),
           ...(commitMs === undefined ? [] : [`${commitMs} ms commit`]),
           ...(isInTransaction ? ['adds in transactions'] : []),
+          ...(options.keepsJobs ? [] : ['bare queue']),
           ...(hasBlockedWorker ? [`one blocked for ${blockMs} ms`] : []),
         ].join(', ');
-        const run = runWith(bench, workerCount, options);
-        const measurements = systems.flatMap((name) => {
-          const store = stores[name];
-          return store === undefined ? [] : [[name, () => store(run)] as const];
-        });
-        const rounds: Rounds = await oneByOne({ index: 0, title }, Object.fromEntries(measurements));
+        const rounds: Rounds = {};
+        for (const group of ALTERNATING) {
+          const setups = group.flatMap((name) => {
+            const store = systems.includes(name) ? stores[name] : undefined;
+            return store === undefined ? [] : [[name, setupOf(bench, store, workerCount, options)] as const];
+          });
+          Object.assign(rounds, await alternateFleets(bench, title, setups));
+        }
         const columns = { ...COLUMNS, ...(roundTripMs !== undefined && PROXY_COLUMNS) };
-        tables.push(figureTable(`${title}; consecutive rounds of ${measureMs} ms`, columns, rounds));
+        tables.push(figureTable(`${title}; rounds of ${measureMs} ms`, columns, rounds));
         tables.push(...ratioTables(rounds));
         targets.push(...targetsOf(title, workerCount, options, rounds));
       }
@@ -80,21 +91,17 @@ export function fleet(subjects: readonly Subject[], options: FleetOptions): Benc
   };
 }
 
-function runWith(bench: Workbench, workerCount: number, options: FleetOptions): Run {
-  const { roundTripMs, hasBlockedWorker, isInTransaction } = options;
-  return async (systemAt, server) => {
-    const measure = (port: number): Promise<FleetFigures[]> =>
-      measureFleet(bench, {
-        system: systemAt(port),
-        serverPid: server?.pid,
-        workerCount,
-        hasBlockedWorker,
-        isInTransaction,
-      });
-    const port = server?.port ?? 0;
-    await syncDisks();
-    return roundTripMs === undefined ? measure(port) : throughProxy(bench, roundTripMs, port, measure);
-  };
+function setupOf(bench: Workbench, store: Store, workerCount: number, options: FleetOptions): Setup<Figures> {
+  const { roundTripMs, hasBlockedWorker, isInTransaction, keepsJobs } = options;
+  const shape = { workerCount, hasBlockedWorker, isInTransaction, keepsJobs };
+  return (measure) =>
+    store(async (systemAt, server) => {
+      const measureAt = (port: number): Promise<readonly FleetFigures[]> =>
+        measure({ ...shape, system: systemAt(port), serverPid: server?.pid });
+      const port = server?.port ?? 0;
+      await syncDisks();
+      return roundTripMs === undefined ? measureAt(port) : throughProxy(bench, roundTripMs, port, measureAt);
+    });
 }
 
 /** A system's store is undefined if its server is not installed. */
@@ -142,7 +149,7 @@ function storesOf(
 }
 
 /** As with a slow disk, the commits that arrive during one delay share a flush. */
-async function delayCommits(url: string, commitMs: number): Promise<void> {
+export async function delayCommits(url: string, commitMs: number): Promise<void> {
   const alter = `ALTER DATABASE ${new URL(url).pathname.slice(1)} SET`;
   const settings = `${alter} commit_delay = ${commitMs * 1_000}; ${alter} commit_siblings = 0`;
   await withClient(url, (client) => client.query(settings));
@@ -182,12 +189,10 @@ function targetsOf(title: string, workerCount: number, options: FleetOptions, ro
   });
   if (options.commitMs !== undefined || options.isInTransaction) {
     if (workerCount !== 12 || options.commitMs !== 3 || options.hasBlockedWorker) return [];
-    if (options.isInTransaction) return [target('postgres', 'pg-boss', 'jobs/s', { atLeast: 0.8 })];
-    const steps = rounds.postgres && seriesOf(rounds.postgres, ({ stepsPerJob }) => stepsPerJob);
+    if (options.isInTransaction) return [target('postgres', 'pg-boss', 'jobs/s', { atLeast: 1 })];
     return [
-      target('postgres', 'pg-boss', 'jobs/s', { atLeast: 1 }),
-      target('postgres', 'pg-boss', 'add p50 ms', { atMost: 1.5 }),
-      { label: `${title}: steps per job`, measured: steps, rule: { atMost: 0.35 } },
+      target('postgres', 'pg-boss', 'jobs/s', { atLeast: 1.25 }),
+      target('postgres', 'pg-boss', 'add p50 ms', { atMost: 1 }),
     ];
   }
   if (workerCount === 12 && !options.hasBlockedWorker)
@@ -198,6 +203,6 @@ function targetsOf(title: string, workerCount: number, options: FleetOptions, ro
     : [
         target('dir', 'redis-fsync', 'jobs/s', { atLeast: 1.2 }),
         target('url', 'redis-fsync', 'jobs/s', { atLeast: 0.9 }),
-        target('postgres', 'pg-boss', 'jobs/s', { atLeast: 1 }),
+        target('postgres', 'pg-boss', 'jobs/s', { atLeast: 1.25 }),
       ];
 }

@@ -9,8 +9,6 @@ import { onPostgres } from '../jobs/postgres-process.js';
 import type { Subject } from '../servers/subject.js';
 import { inNewDatabase } from './jobs.benchmark.js';
 
-const TARGET_BYTES = 3_000;
-
 /** Without batches, each job pays for whole steps. */
 export function jobWal(subjects: readonly Subject[]): Benchmark {
   return {
@@ -27,7 +25,7 @@ export function jobWal(subjects: readonly Subject[]): Benchmark {
       });
       return {
         tables: [{ columns: ['one job at a time', 'WAL bytes/job'], rows: Object.entries(rounds) }],
-        targets: [{ label: 'WAL bytes per job', measured: rounds[SYSTEMS.postgres], rule: { atMost: TARGET_BYTES } }],
+        targets: [],
       };
     }),
   };

@@ -24,6 +24,8 @@ export interface FleetOptions {
   readonly commitMs: number | undefined;
   /** Whether each add has a transaction of the application. */
   readonly isInTransaction: boolean;
+  /** Whether the last completed jobs are kept and some delayed jobs wait. */
+  readonly keepsJobs: boolean;
 }
 
 const NAMES = Object.keys(SYSTEMS) as SystemName[];
@@ -42,6 +44,7 @@ export const FLEET_OPTIONS: OwnOptions<FleetOptions> = {
     'blocked-worker': { type: 'boolean' },
     'commit-ms': { type: 'string' },
     'in-transaction': { type: 'boolean' },
+    'bare-queue': { type: 'boolean' },
   },
   usage: [
     '\noptions of fleet:',
@@ -51,6 +54,7 @@ export const FLEET_OPTIONS: OwnOptions<FleetOptions> = {
     '--blocked-worker   one worker blocks its event loop for 2 s of each round; on dir, it is the owner',
     '--commit-ms <ms>   delay each commit of PostgreSQL; leaves out the systems that do not use it',
     `--in-transaction   add each job in a transaction of the application; only ${WITH_TRANSACTIONS.join(' and ')}`,
+    '--bare-queue       remove each completed job, and have no delayed jobs',
   ],
 
   parse({ systems, workers, 'round-trip': roundTrip, 'commit-ms': commit, ...flags }) {
@@ -79,6 +83,7 @@ export const FLEET_OPTIONS: OwnOptions<FleetOptions> = {
       hasBlockedWorker: flags['blocked-worker'] === true,
       commitMs,
       isInTransaction,
+      keepsJobs: flags['bare-queue'] !== true,
     };
   },
 };

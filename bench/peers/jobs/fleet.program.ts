@@ -4,20 +4,28 @@ import { Pool } from 'pg';
 import { serveCalls } from '../../harness/called-program.js';
 import { programInput } from '../../harness/program.js';
 import { onEachStep } from './database-work.js';
-import { ADD_LOOPS, ADD_PAUSE_MS, JOB_MS, WORKER_CONCURRENCY, type FleetCalls, type Period } from './fleet.js';
+import {
+  ADD_LOOPS,
+  ADD_PAUSE_MS,
+  JOB_MS,
+  WORKER_CONCURRENCY,
+  type Add,
+  type FleetCalls,
+  type FleetInput,
+  type Period,
+  type Start,
+} from './fleet.js';
 import { exitWith, openLibrary } from './library.js';
-import { type JobSystem, machineMs } from './member.js';
+import { machineMs } from './member.js';
 
-interface Add extends Period {
-  readonly id: string;
-}
-
-const library = await openLibrary(programInput<JobSystem>());
-const startedIds: string[] = [];
+const { system, keepsJobs } = programInput<FleetInput>();
+const library = await openLibrary(system, keepsJobs);
+const starts: Start[] = [];
 const completionTimes: number[] = [];
 const stepTimes: number[] = [];
 const adds: Add[] = [];
-const stop = new AbortController();
+let stop = new AbortController();
+let transactions: Pool | undefined;
 let loops: Promise<unknown> | undefined;
 let onCompleted: (() => void) | undefined;
 
@@ -50,7 +58,7 @@ serveCalls<FleetCalls>({
     await library.work({
       concurrency: WORKER_CONCURRENCY,
       processor(id) {
-        startedIds.push(id);
+        starts.push([id, machineMs()]);
         return setTimeout(JOB_MS);
       },
       onCompleted() {
@@ -62,16 +70,23 @@ serveCalls<FleetCalls>({
   block: (ms) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms),
   completedIn: (period) => countIn(period, completionTimes),
   stepsIn: (period) => countIn(period, stepTimes),
-  startedIds: () => startedIds,
+  takeStarts: () => starts.splice(0),
+  setResting: (isResting) => library.setResting?.(isResting),
   async runOneAtATime(count) {
     for (let done = 0; done < count; done += 1)
       await Promise.all([new Promise<void>((resolve) => (onCompleted = resolve)), library.add()]);
   },
 
   addOne: library.add,
+  async addDelayed(count) {
+    for (let added = 0; added < count; added += 1) await library.addDelayed?.();
+  },
   startAdding({ transactionUrl, loops: { count, pauseMs } = { count: ADD_LOOPS, pauseMs: ADD_PAUSE_MS } }) {
-    const pool = transactionUrl ? new Pool({ connectionString: transactionUrl, max: count }) : undefined;
-    loops = Promise.all(Array.from({ length: count }, () => addUntilStopped(pool, pauseMs)));
+    // Its connections stay open while other fleets are measured.
+    if (transactionUrl)
+      transactions ??= new Pool({ connectionString: transactionUrl, max: count, idleTimeoutMillis: 0 });
+    stop = new AbortController();
+    loops = Promise.all(Array.from({ length: count }, () => addUntilStopped(transactions, pauseMs)));
   },
   async stopAdding() {
     stop.abort();
@@ -90,6 +105,5 @@ serveCalls<FleetCalls>({
       maxMs: histogram.max / 1e6,
     };
   },
-  addedIds: () => adds.map(({ id }) => id),
-  unfinishedIds: library.unfinishedIds,
+  takeAdds: () => adds.splice(0),
 });

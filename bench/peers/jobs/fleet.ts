@@ -2,7 +2,8 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { CalledProgram } from '../../harness/called-program.js';
 import { cpuMsBetween, cpuMsOf } from '../../harness/process-usage.js';
-import { sum } from '../../harness/statistics.js';
+import type { FleetTimes } from '../../harness/scale.js';
+import { median, sum } from '../../harness/statistics.js';
 import type { Workbench } from '../../harness/workbench.js';
 import { cpuMsOfTree } from '../generator/process-tree.js';
 import { walBytesOf } from './database-work.js';
@@ -14,14 +15,24 @@ export const ADD_LOOPS = 16;
 /** From the end of a loop's add to the start of its next one. */
 export const ADD_PAUSE_MS = 5;
 
+/** Nearly every queue has a retry or a scheduled job waiting. */
+const DELAYED_JOBS = 20;
 /** Workers that start nothing for this long have stopped. */
-const PROGRESS_MS = 2_000;
+const PROGRESS_MS = 30_000;
+const POLL_MS = 100;
 
 /** A span of time, by {@link machineMs}. */
 export interface Period {
   readonly startMs: number;
   readonly endMs: number;
 }
+
+export interface Add extends Period {
+  readonly id: string;
+}
+
+/** When a processor received a job. */
+export type Start = readonly [id: string, ms: number];
 
 export interface AddFigures {
   readonly addsPerSecond: number;
@@ -34,6 +45,8 @@ export interface AddFigures {
 export interface FleetFigures extends AddFigures {
   /** Completed jobs. */
   readonly perSecond: number;
+  /** From the beginning of an add until a processor has its job. */
+  readonly startP50Ms: number;
   /** CPU time of the web process, the workers and the server per completed job. Undefined without /proc. */
   readonly cpuMicros: number | undefined;
   /** The calls of `job_step` per completed job. Only mmmq on PostgreSQL makes them. */
@@ -50,6 +63,12 @@ export interface Adding {
   readonly loops?: { readonly count: number; readonly pauseMs: number } | undefined;
 }
 
+export interface FleetInput {
+  readonly system: JobSystem;
+  /** Whether the last completed jobs are kept and some delayed jobs wait, as in the tutorial's application. */
+  readonly keepsJobs: boolean;
+}
+
 /** One program serves as the web process and as a worker. */
 export interface FleetCalls {
   readonly work: () => Promise<void>;
@@ -59,22 +78,23 @@ export interface FleetCalls {
   readonly stepsIn: (period: Period) => number;
   /** Adds each job when this process's worker has completed the one before. */
   readonly runOneAtATime: (count: number) => Promise<void>;
-  /** The jobs that this worker's processor has received. */
-  readonly startedIds: () => readonly string[];
+  /** The jobs that this worker's processor has received since the last call. */
+  readonly takeStarts: () => readonly Start[];
+  readonly setResting: (isResting: boolean) => void;
   readonly addOne: () => Promise<string>;
+  readonly addDelayed: (count: number) => Promise<void>;
   readonly startAdding: (adding: Adding) => void;
   /** Waits for the adds in flight. */
   readonly stopAdding: () => Promise<void>;
   /** The latencies are those of all adds that were in flight during the period. */
   readonly addsIn: (period: Period) => AddFigures;
-  readonly addedIds: () => readonly string[];
-  readonly unfinishedIds: () => Promise<readonly string[]>;
+  /** Returns the adds so far, and forgets them. */
+  readonly takeAdds: () => readonly Add[];
 }
 
 type FleetProcess = CalledProgram<FleetCalls>;
 
-export interface Fleet {
-  readonly system: JobSystem;
+export interface Fleet extends FleetInput {
   /** Undefined for a directory, which has no server. */
   readonly serverPid: number | undefined;
   readonly workerCount: number;
@@ -82,83 +102,101 @@ export interface Fleet {
   readonly isInTransaction: boolean;
 }
 
-interface Round {
-  readonly period: Period;
-  readonly cpuMs: number | undefined;
-  readonly walBytes: number;
+export function startFleetProcess(bench: Workbench, system: JobSystem, keepsJobs = false): Promise<FleetProcess> {
+  const input: FleetInput = { system, keepsJobs };
+  return CalledProgram.start(bench, join(import.meta.dirname, 'fleet.program.js'), input);
 }
 
-export function startFleetProcess(bench: Workbench, system: JobSystem): Promise<FleetProcess> {
-  return CalledProgram.start(bench, join(import.meta.dirname, 'fleet.program.js'), system);
-}
+/** A web process and its workers. Between its rounds it has no work, so another fleet can be measured. */
+export class RunningFleet {
+  private constructor(
+    private readonly times: FleetTimes,
+    private readonly fleet: Fleet,
+    private readonly web: FleetProcess,
+    private readonly workers: readonly [FleetProcess, ...FleetProcess[]],
+  ) {}
 
-/**
- * Starts a web process and its workers on an empty store, measures them, and stops them.
- * @returns the figures of each round. The rounds follow each other, because a fleet is slow to start and to warm up.
- * @throws {Error} if a job was lost
- */
-export async function measureFleet(bench: Workbench, fleet: Fleet): Promise<FleetFigures[]> {
-  const { warmUpMs, measureMs, blockMs } = bench.scale.fleet;
-  const start = (): Promise<FleetProcess> => startFleetProcess(bench, fleet.system);
-  const url = databaseUrlOf(fleet.system);
-  const walBytesSoFar = async (): Promise<number> => (url === undefined ? 0 : walBytesOf(url));
-  // The first process creates the schema, or becomes the directory's owner. That owner serves the others only from its
-  // thread, and they start by waiting for their queue. So the move to the thread ends before the warm-up.
-  const first = await start();
-  const [web, ...others] = await Promise.all([start(), ...Array.from({ length: fleet.workerCount - 1 }, start)]);
-  const workers = [first, ...others];
-  await Promise.all(workers.map((worker) => worker.call('work')));
-  // A web process of events starts its application at its first publish.
-  await web.call('addOne');
-  await web.call('startAdding', { transactionUrl: fleet.isInTransaction ? url : undefined });
-  await setTimeout(warmUpMs);
-
-  const rounds: Round[] = [];
-  while (rounds.length < bench.scale.rounds) {
-    const walBefore = await walBytesSoFar();
-    const cpuBefore = totalCpuMs([web, ...workers], fleet.serverPid);
-    const startMs = machineMs();
-    await Promise.all([setTimeout(measureMs), fleet.hasBlockedWorker && first.call('block', blockMs)]);
-    const cpuMs = cpuMsBetween(cpuBefore, totalCpuMs([web, ...workers], fleet.serverPid));
-    const period = { startMs, endMs: machineMs() };
-    rounds.push({ period, cpuMs, walBytes: (await walBytesSoFar()) - walBefore });
+  /** Starts the processes on an empty store, and warms them up. */
+  static async start(bench: Workbench, fleet: Fleet): Promise<RunningFleet> {
+    const start = (): Promise<FleetProcess> => startFleetProcess(bench, fleet.system, fleet.keepsJobs);
+    // The first process creates the schema, or becomes the directory's owner. That owner serves the others only from
+    // its thread, and they start by waiting for their queue. So the move to the thread ends before the warm-up.
+    const first = await start();
+    const [web, ...others] = await Promise.all([start(), ...Array.from({ length: fleet.workerCount - 1 }, start)]);
+    await Promise.all([first, ...others].map((worker) => worker.call('work')));
+    // A web process of events starts its application at its first publish.
+    await web.call('addOne');
+    if (fleet.keepsJobs) await web.call('addDelayed', DELAYED_JOBS);
+    const running = new RunningFleet(bench.scale.fleet, fleet, web, [first, ...others]);
+    // One long round would leave a backlog that slows some systems.
+    const warmAtMs = machineMs() + bench.scale.fleet.warmUpMs;
+    while (machineMs() < warmAtMs) await running.round();
+    return running;
   }
-  await web.call('stopAdding');
-  await checkNoneLost(web, workers);
 
-  const figures: FleetFigures[] = [];
-  for (const { period, cpuMs, walBytes } of rounds) {
+  /** @throws {Error} if a job was lost */
+  async round(): Promise<FleetFigures> {
+    const { web, workers, fleet } = this;
+    const url = databaseUrlOf(fleet.system);
+    const walBytesSoFar = async (): Promise<number> => (url === undefined ? 0 : walBytesOf(url));
+    await this.setResting(false);
+    await web.call('startAdding', { transactionUrl: fleet.isInTransaction ? url : undefined });
+    await setTimeout(this.times.leadInMs);
+
+    const walBefore = await walBytesSoFar();
+    const cpuBefore = totalCpuMs(this.members, fleet.serverPid);
+    const startMs = machineMs();
+    const blocked = fleet.hasBlockedWorker && workers[0].call('block', this.times.blockMs);
+    await Promise.all([setTimeout(this.times.measureMs), blocked]);
+    const cpuMs = cpuMsBetween(cpuBefore, totalCpuMs(this.members, fleet.serverPid));
+    const period = { startMs, endMs: machineMs() };
+    const walBytes = (await walBytesSoFar()) - walBefore;
+
+    await web.call('stopAdding');
+    const addFigures = await web.call('addsIn', period);
+    const adds = await web.call('takeAdds');
+    const starts = await this.untilStarted(adds);
+    await this.setResting(true);
+
     const completed = sum(await Promise.all(workers.map((worker) => worker.call('completedIn', period))));
-    const steps = sum(await Promise.all([web, ...workers].map((member) => member.call('stepsIn', period))));
-    figures.push({
-      ...(await web.call('addsIn', period)),
+    const steps = sum(await Promise.all(this.members.map((member) => member.call('stepsIn', period))));
+    const measured = adds.filter((add) => add.endMs >= period.startMs && add.startMs < period.endMs);
+    return {
+      ...addFigures,
       perSecond: (completed / (period.endMs - period.startMs)) * 1_000,
+      startP50Ms: median(measured.map((add) => (starts.get(add.id) as number) - add.startMs)),
       cpuMicros: cpuMs === undefined ? undefined : (cpuMs * 1_000) / completed,
       stepsPerJob: steps === 0 ? undefined : steps / completed,
       walBytes: url === undefined ? undefined : walBytes / completed,
       period,
-    });
+    };
   }
-  await Promise.all([web, ...workers].map((member) => member.stop()));
-  return figures;
-}
 
-/**
- * Every acknowledged job must have reached a processor or still be stored. Running the whole backlog would take longer
- * than the measurement. The workers keep running, so the store is read before they are asked.
- */
-async function checkNoneLost(web: FleetProcess, workers: readonly FleetProcess[]): Promise<void> {
-  const added = await web.call('addedIds');
-  for (let lostBefore = Infinity; ; await setTimeout(PROGRESS_MS)) {
-    const unfinished = await web.call('unfinishedIds');
-    const started = await Promise.all(workers.map((worker) => worker.call('startedIds')));
-    const found = new Set([unfinished, ...started].flat());
-    // Deleting also catches two adds that returned the same id.
-    const lost = added.filter((id) => !found.delete(id));
-    if (lost.length === 0) return;
-    if (lost.length >= lostBefore)
-      throw new Error(`${lost.length} of ${added.length} added jobs neither ran nor are stored, such as ${lost[0]}`);
-    lostBefore = lost.length;
+  async stop(): Promise<void> {
+    await Promise.all(this.members.map((member) => member.stop()));
+  }
+
+  private get members(): FleetProcess[] {
+    return [this.web, ...this.workers];
+  }
+
+  private async setResting(isResting: boolean): Promise<void> {
+    await Promise.all(this.workers.map((worker) => worker.call('setResting', isResting)));
+  }
+
+  /** Waits until every acknowledged job has reached a processor. @returns the times of that, by id */
+  private async untilStarted(adds: readonly Add[]): Promise<Map<string, number>> {
+    if (new Set(adds.map(({ id }) => id)).size < adds.length) throw new Error('two adds returned the same id');
+    const starts = new Map<string, number>();
+    for (let progressAtMs = machineMs(); ; await setTimeout(POLL_MS)) {
+      const started = (await Promise.all(this.workers.map((worker) => worker.call('takeStarts')))).flat();
+      for (const [id, ms] of started) starts.set(id, ms);
+      const missing = adds.filter(({ id }) => !starts.has(id));
+      if (missing.length === 0) return starts;
+      if (started.length > 0) progressAtMs = machineMs();
+      if (machineMs() - progressAtMs > PROGRESS_MS)
+        throw new Error(`${missing.length} of ${adds.length} added jobs did not run, such as ${missing[0]?.id}`);
+    }
   }
 }
 

@@ -16,6 +16,8 @@ export interface Library {
   readonly addBulk: (groups: readonly (number | undefined)[]) => Promise<unknown>;
   /** Starts a worker, which runs until the process ends. */
   readonly work: (work: Work) => Promise<unknown>;
-  /** Lists the jobs that are waiting or active. */
-  readonly unfinishedIds: () => Promise<readonly string[]>;
+  /** Adds a job that does not start during the benchmark. Events have none. */
+  readonly addDelayed?: () => Promise<unknown>;
+  /** Stops or resumes a worker's polls, if they are frequent enough to slow another system. */
+  readonly setResting?: (isResting: boolean) => void;
 }

@@ -3,13 +3,19 @@ import { MAX_CONNECTIONS } from '../clients/max-connections.js';
 import { type JobStore, loadMmmq, useStore } from './job-store.js';
 import type { Library, Work } from './library.port.js';
 import type { JobSystem } from './member.js';
+import { KEPT_JOBS } from './postgres-process.js';
 
 const NAME = 'bench';
 /** 250 bytes as JSON. */
 export const DATA = { text: 'x'.repeat(239) };
 const BOSS_IDLE_MS = 5;
+const BOSS_RESTING_MS = 100;
+const DAY_SECONDS = 86_400;
+/** As in the tutorial. */
+const RETENTION = { removeOnComplete: { count: KEPT_JOBS }, removeOnFail: { age: 7 * DAY_SECONDS } };
 
-export function openLibrary(system: JobSystem): Promise<Library> {
+/** @param keepsJobs whether BullMQ keeps its last completed jobs. pg-boss keeps all, and graphile-worker none. */
+export function openLibrary(system: JobSystem, keepsJobs: boolean = false): Promise<Library> {
   switch (system.kind) {
     case 'events':
       return import('./shared-events.js').then(({ sharedEvents }) => sharedEvents(system, DATA));
@@ -18,7 +24,7 @@ export function openLibrary(system: JobSystem): Promise<Library> {
     case 'graphile-worker':
       return graphileWorker(system.url);
     default:
-      return bullMq(system);
+      return bullMq(system, keepsJobs);
   }
 }
 
@@ -27,13 +33,14 @@ export function exitWith(error: unknown): never {
   process.exit(1);
 }
 
-async function bullMq(store: JobStore): Promise<Library> {
+async function bullMq(store: JobStore, keepsJobs: boolean): Promise<Library> {
   const { Queue, Worker } = await import('bullmq');
   const connect = await useStore(store);
   const queue = new Queue(NAME, { connection: await connect() }).on('error', exitWith);
   await queue.waitUntilReady();
   const mmmq = store.kind === 'mmmq' ? await loadMmmq() : undefined;
-  const opts = { removeOnComplete: true };
+  const opts = keepsJobs ? {} : { removeOnComplete: true };
+  const retention = keepsJobs ? RETENTION : {};
   const jobOf = (id: number | undefined) => ({
     name: NAME,
     data: DATA,
@@ -47,16 +54,12 @@ async function bullMq(store: JobStore): Promise<Library> {
     }),
     addBulk: (groups) => queue.addBulk(groups.map(jobOf)),
     work: async ({ concurrency, processor, onCompleted }) =>
-      new Worker(NAME, ({ id }) => processor(String(id)), { connection: await connect(), concurrency })
+      new Worker(NAME, ({ id }) => processor(String(id)), { connection: await connect(), concurrency, ...retention })
         .on('completed', onCompleted)
         .on('failed', (_job, error) => exitWith(error))
         .on('error', exitWith)
         .waitUntilReady(),
-    // In this order, a job that starts between the two calls is not missed.
-    unfinishedIds: async () => [
-      ...(await queue.getRanges(['waiting'], 0, -1)),
-      ...(await queue.getRanges(['active'], 0, -1)),
-    ],
+    addDelayed: () => queue.add(NAME, DATA, { delay: DAY_SECONDS * 1_000 }),
   };
 }
 
@@ -66,11 +69,13 @@ async function pgBoss(url: string): Promise<Library> {
   const boss = new PgBoss({ connectionString: url, max: MAX_CONNECTIONS, supervise: false, schedule: false });
   await boss.on('error', exitWith).start();
   await boss.createQueue(NAME);
+  let isResting = false;
   const fetchAll = async ({ concurrency, processor, onCompleted }: Work): Promise<void> => {
     for (;;) {
-      const ids = (await boss.fetch(NAME, { batchSize: concurrency })).map(({ id }) => id);
+      const jobs = isResting ? [] : await boss.fetch(NAME, { batchSize: concurrency });
+      const ids = jobs.map(({ id }) => id);
       if (ids.length === 0) {
-        await setTimeout(BOSS_IDLE_MS);
+        await setTimeout(isResting ? BOSS_RESTING_MS : BOSS_IDLE_MS);
         continue;
       }
       await Promise.all(ids.map((id) => processor(id)));
@@ -84,7 +89,8 @@ async function pgBoss(url: string): Promise<Library> {
       String(await boss.send(NAME, DATA, { db: { executeSql: (text, values) => client.query(text, values) } })),
     addBulk: (groups) => boss.insert(groups.map(() => ({ name: NAME, data: DATA }))),
     work: async (work) => void fetchAll(work).catch(exitWith),
-    unfinishedIds: () => selectIds(url, "SELECT id FROM pgboss.job WHERE state IN ('created', 'active')"),
+    addDelayed: () => boss.send(NAME, DATA, { startAfter: DAY_SECONDS }),
+    setResting: (value) => void (isResting = value),
   };
 }
 
@@ -106,12 +112,6 @@ async function graphileWorker(url: string): Promise<Library> {
       });
       runner.events.on('job:complete', onCompleted);
     },
-    unfinishedIds: () => selectIds(url, 'SELECT id FROM graphile_worker.jobs'),
+    addDelayed: () => utils.addJob(NAME, DATA, { runAt: new Date(Date.now() + DAY_SECONDS * 1_000) }),
   };
-}
-
-async function selectIds(url: string, query: string): Promise<string[]> {
-  const { withClient } = await import('../../harness/postgres.js');
-  const { rows } = await withClient(url, (client) => client.query<{ id: string }>(query));
-  return rows.map(({ id }) => id);
 }

@@ -8,12 +8,10 @@ import type { JobStore } from './job-store.js';
 
 const POLL_MS = 20;
 
-/** Events in a directory that several processes share. */
-export interface SharedEvents {
-  readonly kind: 'events';
-  readonly dir: string;
-  readonly topicCount: number;
-}
+/** Events in a directory or a PostgreSQL database that several processes share. */
+export type SharedEvents = { readonly kind: 'events'; readonly topicCount: number } & (
+  { readonly dir: string } | { readonly url: string }
+);
 
 /** BullMQ on a store, another job library on a PostgreSQL database, or events. Passed to the program as JSON. */
 export type JobSystem =

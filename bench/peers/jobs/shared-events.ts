@@ -16,14 +16,14 @@ const { Producer } = (await import(join(PACKAGE_DIST, 'producer/index.js'))) as 
 const KEY_COUNT = 1_000;
 
 /** A publish stands for an add, and a listener for a worker. The first call decides the process's role. */
-export function sharedEvents({ dir, topicCount }: SharedEvents, content: object): Library {
+export function sharedEvents(system: SharedEvents, content: object): Library {
   let publisher: Promise<Producers['Producer']['prototype']> | undefined;
   let count = 0;
   return {
     async add() {
-      publisher ??= openApplication(dir, { listen: false }, []).then((app) => app.get(Producer));
+      publisher ??= openApplication(system, { listen: false }, []).then((app) => app.get(Producer));
       count += 1;
-      const [topic, key] = [`bench.t${count % topicCount}`, `k${count % KEY_COUNT}`];
+      const [topic, key] = [`bench.t${count % system.topicCount}`, `k${count % KEY_COUNT}`];
       return (await (await publisher).produce(topic, content, { key })).id;
     },
     addBulk: () => Promise.reject(new Error('the event fleet publishes singly')),
@@ -36,19 +36,22 @@ export function sharedEvents({ dir, topicCount }: SharedEvents, content: object)
         }
       }
       const options = { delivery: { order: 'key', concurrency }, consumer: { concurrency } } as const;
-      return openApplication(dir, options, [Listener]);
+      return openApplication(system, options, [Listener]);
     },
-    // A topic also keeps its delivered messages, so the fleet waits until the listeners have them all.
-    unfinishedIds: async () => [],
   };
 }
 
 function openApplication(
-  rootDir: string,
+  system: SharedEvents,
   options: Parameters<typeof LocalModule.forRoot>[0],
   providers: Provider[],
 ): Promise<INestApplicationContext> {
-  @Module({ imports: [LocalModule.forRoot({ ...options, storage: { rootDir }, shared: true })], providers })
+  const store =
+    'dir' in system
+      ? { storage: { rootDir: system.dir }, shared: true }
+      : ({ engine: 'postgres', postgres: { url: system.url } } as const);
+
+  @Module({ imports: [LocalModule.forRoot({ ...options, ...store })], providers })
   class AppModule {}
 
   return NestFactory.createApplicationContext(AppModule, { logger: ['error'] });
