@@ -7,7 +7,10 @@ export interface CheckpointWrite extends Checkpoint {
   readonly topicId: number;
   readonly dispatcher: string;
   readonly epoch: string;
-  readonly revision: number;
+  /** Counts the commits of the claim. */
+  readonly count: number;
+  /** Whether the commit waits for the disk and the standbys. */
+  readonly isSynced: boolean;
 }
 
 /** Its row says whether the checkpoint was stored. */
@@ -21,10 +24,19 @@ const COMMIT_ALL = `SELECT commit_checkpoint(claim.topic_id, dispatcher, epoch, 
     LATERAL (SELECT topic_id FROM claims WHERE topic_id = topic AND name = dispatcher
       FOR NO KEY UPDATE SKIP LOCKED) claim`;
 
+const WITHOUT_SYNC: Statement = { text: "SELECT pg_catalog.set_config('synchronous_commit', 'off', true)" };
+
+/**
+ * An expression on a row of `claims`. If the checkpoint may be unsynced, it makes the transaction's commit wait for it,
+ * as `await_flush` does. That function is in an optional migration.
+ */
+export const AWAIT_SYNC: string =
+  'CASE WHEN revision % 2 = 1 THEN (SELECT id FROM topics WHERE id = topic_id FOR KEY SHARE) END';
+
 export function checkpointCall(write: CheckpointWrite): CheckpointCall {
-  const { topicId, dispatcher, epoch, revision, nextOffset, state = null } = write;
-  const values = [topicId, dispatcher, epoch, revision, nextOffset, state];
-  return { ...write, bytes: state?.length ?? 0, alone: [{ text: COMMIT_ONE, values }] };
+  const { topicId, dispatcher, epoch, nextOffset, state = null } = write;
+  const values = [topicId, dispatcher, epoch, revisionOf(write), nextOffset, state];
+  return { ...write, bytes: state?.length ?? 0, alone: transactionOf([write], { text: COMMIT_ONE, values }) };
 }
 
 export function combineCheckpoints(calls: readonly CheckpointCall[]): Statement[] {
@@ -32,9 +44,18 @@ export function combineCheckpoints(calls: readonly CheckpointCall[]): Statement[
     textArray(calls.map(({ topicId }) => topicId)),
     textArray(calls.map(({ dispatcher }) => dispatcher)),
     textArray(calls.map(({ epoch }) => epoch)),
-    textArray(calls.map(({ revision }) => revision)),
+    textArray(calls.map(revisionOf)),
     textArray(calls.map(({ nextOffset }) => nextOffset)),
     byteaArray(calls.map(({ state }) => state)).value,
   ];
-  return [{ text: COMMIT_ALL, values }];
+  return transactionOf(calls, { text: COMMIT_ALL, values });
+}
+
+/** An odd revision marks an unsynced checkpoint, for {@link AWAIT_SYNC}. */
+function revisionOf({ count, isSynced }: CheckpointWrite): number {
+  return 2 * count + (isSynced ? 0 : 1);
+}
+
+function transactionOf(writes: readonly CheckpointWrite[], statement: Statement): Statement[] {
+  return writes.some(({ isSynced }) => isSynced) ? [statement] : [WITHOUT_SYNC, statement];
 }

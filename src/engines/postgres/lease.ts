@@ -59,7 +59,7 @@ export class Lease implements Leadership {
 }
 
 export class PostgresClaim extends Lease implements Claim {
-  private revision = 0;
+  private commitCount = 0;
 
   constructor(
     grant: Grant,
@@ -80,14 +80,24 @@ export class PostgresClaim extends Lease implements Claim {
     );
   }
 
-  async commit(checkpoint: Checkpoint): Promise<void> {
+  commit(checkpoint: Checkpoint): Promise<void> {
+    return this.store(checkpoint, true);
+  }
+
+  /** The WAL is flushed in order, so any later commit that waits also makes this one durable. */
+  async commitUnsynced(checkpoint: Checkpoint): Promise<boolean> {
+    await this.store(checkpoint, false);
+    return true;
+  }
+
+  private async store(checkpoint: Checkpoint, isSynced: boolean): Promise<void> {
     assertCheckpoint(checkpoint);
     const { session, epoch } = this.grant;
-    const write = { ...checkpoint, topicId: this.log.id, dispatcher: this.dispatcher, epoch };
+    const write = { ...checkpoint, topicId: this.log.id, dispatcher: this.dispatcher, epoch, isSynced };
     while (this.isHeld() || (await this.confirm())) {
       const { term } = session;
-      this.revision += 1;
-      const [isStored] = await this.commits.run(checkpointCall({ ...write, revision: this.revision }));
+      this.commitCount += 1;
+      const [isStored] = await this.commits.run(checkpointCall({ ...write, count: this.commitCount }));
       if (isStored === 't') return;
       // The server also rejects a commit while the lease is expired, and the session may yet resume.
       if (session.isLive && session.term === term) break;

@@ -20,7 +20,7 @@ import {
 } from '../../core/index.js';
 import { PublishRefusedError } from '../../message/index.js';
 import { ChangeFeed } from './change-feed.js';
-import { type CheckpointCall, combineCheckpoints } from './checkpoint-calls.js';
+import { AWAIT_SYNC, type CheckpointCall, combineCheckpoints } from './checkpoint-calls.js';
 import { Coordinator } from './coordinator.js';
 import { Database, type EngineLogger } from './database.js';
 import { Group, ROLE_PREFIX } from './group.js';
@@ -159,8 +159,11 @@ export class PostgresEngine implements Engine {
   }
 
   async checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
+    // Retention deletes up to the checkpoints of a topic, so a crash before its trim must not take them back.
+    const awaitsSync = topic !== undefined && this.database.options.isReadOnly !== true;
     const rows = await this.database.query(
-      `SELECT name, (SELECT name FROM topics WHERE id = topic_id), next_offset FROM claims WHERE next_offset IS NOT NULL
+      `SELECT name, (SELECT name FROM topics WHERE id = topic_id), next_offset, ${awaitsSync ? AWAIT_SYNC : 'NULL'}
+      FROM claims WHERE next_offset IS NOT NULL
       ${topic === undefined ? '' : 'AND topic_id = (SELECT id FROM topics WHERE name = $1)'}`,
       topic === undefined ? [] : [topic],
     );
