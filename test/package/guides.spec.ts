@@ -42,18 +42,18 @@ const SERVERS: [string, RegExp][] = [
   ['docs/events/several-processes.md', /^(?=.*^mailing order 1$)(?=.*^mailing order 2$)/ms],
   ['docs/events/schedules.md', /^creating the status report$/m],
   ['docs/events/dead-letters.md', /^dead letter for order\.created at offset 0: no such customer$/m],
+  ['docs/events/per-key-concurrency.md', /^slow account, step 1$.*^slow account, step 2$/ms],
+  ['docs/events/typed-topics.md', /^mailing order 7 to ann@example\.com$/m],
+  ['docs/jobs/groups.md', /^big\/jan$.*^small\/jan$.*^big\/feb$.*^big\/mar$/ms],
+  ['docs/jobs/timeouts.md', /^the job did not finish within 500 ms \(jobTimeoutMs\)$/m],
+  ['docs/jobs/events-and-jobs.md#from-queues-to-topics', /^welcome mail for user 7, attempt 1$/m],
 ];
 /** Programs that end by themselves. The producer finds no broker, so it spools. */
 const PROGRAMS: [string, string][] = [
-  ['docs/jobs/groups.md', 'big/jan small/jan big/feb big/mar'],
-  ['docs/jobs/timeouts.md', 'the job did not finish within 500 ms (jobTimeoutMs)'],
-  ['docs/jobs/workers.md', 'resized cat.png'],
-  ['docs/jobs/events-and-jobs.md#from-queues-to-topics', 'welcome mail for user 7, attempt 1'],
-  ['docs/events/per-key-concurrency.md', 'slow account, step 2'],
+  ['docs/jobs/workers.md#workers-without-nest', 'resized cat.png'],
   ['docs/events/producer.md', 'spooled order.created'],
   ['docs/events/testing.md', 'sent receipt 7'],
   ['docs/events/testing.md#testing-clients-of-a-broker', 'ack, reject'],
-  ['docs/events/typed-topics.md', 'mailing order 7 to ann@example.com'],
   ['docs/events/disk-queue.md', '{"id":1} 1'],
   ['docs/outbox/contracts.md', 'read order 42'],
 ];
