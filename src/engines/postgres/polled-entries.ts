@@ -2,7 +2,6 @@ import type { LogEntry, ReadLimits } from '../../core/index.js';
 import { textArray } from './array-values.js';
 import { entriesOf } from './entries.js';
 import type { Row, Value } from './pipeline.js';
-import type { PostgresTopicLog } from './postgres.topic-log.js';
 
 /** The topics that were read last get entries from the poll. */
 const MAX_TOPICS = 100;
@@ -22,6 +21,13 @@ export const NEW_ENTRIES: string = `CASE WHEN o_kind = 'topic' AND o_5 <= ($5::b
   SELECT json_agg(ARRAY[log_offset::text, checksum::text, encode(payload, 'hex')] ORDER BY log_offset) FROM messages
   WHERE topic_id = o_1::integer AND log_offset >= ($4::bigint[])[${PLACE}] AND log_offset < o_3) END`;
 
+/** The part of a topic's log that is used here. */
+interface FollowedLog {
+  readonly id: number;
+  readonly nextOffset: number;
+  readonly next: { readonly offset: number; readonly position: number };
+}
+
 interface Tail {
   /** The offset after the last entry that a read has returned. */
   readTo: number;
@@ -32,17 +38,17 @@ interface Tail {
 /** The newest entries of the topics that this node is reading. The poll brings them, which saves a read per topic. */
 export class PolledEntries {
   /** In the order of their last read. */
-  private readonly tails = new Map<PostgresTopicLog, Tail>();
+  private readonly tails = new Map<FollowedLog, Tail>();
 
   /** Call it after each read that has returned entries. */
-  onRead(log: PostgresTopicLog, readTo: number): void {
+  onRead(log: FollowedLog, readTo: number): void {
     // A reader of old entries must not displace one that keeps up.
     if (log.nextOffset - readTo > MAX_UNREAD_ENTRIES) return;
     const tail = this.tails.get(log) ?? { readTo, entries: [] };
     tail.readTo = Math.max(tail.readTo, readTo);
     this.tails.delete(log);
     this.tails.set(log, tail);
-    if (this.tails.size > MAX_TOPICS) this.tails.delete(this.tails.keys().next().value as PostgresTopicLog);
+    if (this.tails.size > MAX_TOPICS) this.tails.delete(this.tails.keys().next().value as FollowedLog);
   }
 
   /** @returns the topics, the offsets of their first new entries, and the positions that those may reach */
@@ -64,7 +70,7 @@ export class PolledEntries {
   }
 
   /** Call it before the log advances, because that wakes its readers. @param json from {@link NEW_ENTRIES} */
-  add(log: PostgresTopicLog, json: string): void {
+  add(log: FollowedLog, json: string): void {
     const tail = this.tails.get(log);
     if (tail === undefined) return;
     const rows = JSON.parse(json) as Row[];
@@ -74,7 +80,7 @@ export class PolledEntries {
   }
 
   /** @returns what a read of the database would return, or undefined if not all of that is here */
-  read(log: PostgresTopicLog, from: number, { maxCount, maxBytes }: ReadLimits): LogEntry[] | undefined {
+  read(log: FollowedLog, from: number, { maxCount, maxBytes }: ReadLimits): LogEntry[] | undefined {
     const entries = this.tails.get(log)?.entries ?? [];
     const start = entries.findIndex(({ offset }) => offset === from);
     if (start < 0 || entries.at(-1)?.offset !== log.nextOffset - 1) return undefined;
