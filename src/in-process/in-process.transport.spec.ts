@@ -1,5 +1,6 @@
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { brokerSettings } from '../broker/settings/index.js';
+import { Producer } from '../producer/index.js';
 import { TestingBroker } from '../testing/index.js';
 
 const { message, batch } = brokerSettings({}, 'test');
@@ -29,6 +30,13 @@ describe('the in-process transport', () => {
     expect(await send('/messages/batch', Buffer.from('[{"topic":"a","content":{}}]'))).toEqual(
       response(200, [{ acknowledgement: 'ACK', topic: 'a', offset: 1 }]),
     );
+  });
+
+  it('costs a publish no AbortSignal', async () => {
+    const sent = jest.spyOn(broker.transport, 'send');
+    const producer = await Producer.open({ broker: 'http://broker.test', transport: broker.transport });
+    await producer.produce('a', {}).finally(() => producer.close());
+    expect(sent.mock.calls.map(([{ signal }]) => signal instanceof AbortSignal)).toEqual([false]);
   });
 
   it.each([

@@ -1,5 +1,6 @@
 import { Principal } from '../broker/auth/index.js';
 import type { PublishService } from '../broker/publish/index.js';
+import type { WaitSignal } from '../common/async/index.js';
 import { headersOf, type HttpAnswer } from '../common/http/index.js';
 import {
   type CancelRequest,
@@ -8,6 +9,8 @@ import {
   TransportError,
   type TransportRequest,
 } from '../producer/index.js';
+
+type WithWaitSignal<Request> = Omit<Request, 'signal'> & { readonly signal: WaitSignal };
 
 /** Passes a producer's requests to the broker in the same process. */
 export class InProcessTransport implements ProducerTransport {
@@ -20,7 +23,12 @@ export class InProcessTransport implements ProducerTransport {
     private readonly whilePublishing: <T>(publish: Promise<T>) => Promise<T> = (publish) => publish,
   ) {}
 
-  send({ path, headers, body, signal }: TransportRequest): Promise<TransportAnswer> {
+  /** Saves the producer an `AbortSignal` per request. A getter, so that a wrapper that spreads this object lacks it. */
+  get takesWaitSignal(): boolean {
+    return true;
+  }
+
+  send({ path, headers, body, signal }: WithWaitSignal<TransportRequest>): Promise<TransportAnswer> {
     if (signal.aborted) return Promise.reject(new TransportError('aborted', false));
     const request = { headers, rawHeaders: [] };
     const answer =
@@ -30,7 +38,7 @@ export class InProcessTransport implements ProducerTransport {
     return this.whilePublishing(answer.then(transportAnswerOf));
   }
 
-  cancel({ path, signal }: CancelRequest): Promise<TransportAnswer> {
+  cancel({ path, signal }: WithWaitSignal<CancelRequest>): Promise<TransportAnswer> {
     if (signal.aborted) return Promise.reject(new TransportError('aborted', false));
     return this.whilePublishing(this.publishes.cancel(path, this.principal).then(transportAnswerOf));
   }

@@ -38,7 +38,7 @@ import type { DelayOptions } from './timing.js';
 import { TopicSendQueue, type SendQueueDependencies } from './topic-send-queue.js';
 import {
   BearerTransport,
-  CallersTransport,
+  attemptTransportOf,
   FailoverTransport,
   type OwnTransport,
   RedactingTransport,
@@ -98,7 +98,7 @@ export class Producer {
     const { deadlineMs, backoff, connections } = settings;
     const ownTransport = options.transport === undefined ? transportOf(settings, options) : undefined;
     const transport = new RedactingTransport(
-      ownTransport ?? new CallersTransport(options.transport as ProducerTransport),
+      ownTransport ?? attemptTransportOf(options.transport as ProducerTransport),
     );
     const publisher = new Publisher(
       typeof options.token === 'function' ? new BearerTransport(transport, options.token) : transport,

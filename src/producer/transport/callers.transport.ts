@@ -8,6 +8,12 @@ const CANNOT_CANCEL: TransportAnswer = {
   body: Buffer.from('{"acknowledgement":"NACK","reason":"the option transport has no method cancel(request)"}'),
 };
 
+/** The transport itself if it declares that it needs no real `AbortSignal`, as the one within a process does. */
+export function attemptTransportOf(transport: ProducerTransport): AttemptTransport {
+  const takesWaitSignal = 'takesWaitSignal' in transport && transport.takesWaitSignal === true;
+  return takesWaitSignal ? (transport as AttemptTransport) : new CallersTransport(transport);
+}
+
 /** Adapts a caller-provided transport. It needs a real `AbortSignal`, because it may pass it to `fetch`. */
 export class CallersTransport implements AttemptTransport {
   constructor(private readonly transport: ProducerTransport) {}

@@ -1,5 +1,5 @@
 export type { AttemptRequest, AttemptTransport } from './attempt-transport.port.js';
-export { CallersTransport } from './callers.transport.js';
+export { attemptTransportOf, CallersTransport } from './callers.transport.js';
 export { FailoverTransport, type OwnTransport } from './failover.transport.js';
 export type { CancelRequest, ProducerTransport, TransportAnswer, TransportRequest } from './producer-transport.port.js';
 export { RedactingTransport } from './redacting.transport.js';
