@@ -38,6 +38,8 @@ export interface ScriptedOptions extends DispatcherOptions {
   /** Whether the consumer counts as part of the broker's process. */
   readonly isInProcess?: boolean;
   readonly compactBytes?: number;
+  /** Default: lanes do not wait before a commit. */
+  readonly gatherMs?: number;
 }
 
 export type Script = (attempt: Attempt) => ConsumerReply | Promise<ConsumerReply>;
@@ -60,7 +62,7 @@ export class ScriptedDispatcher {
 
   constructor(
     engine: Engine,
-    { isInProcess = false, compactBytes, ...options }: ScriptedOptions,
+    { isInProcess = false, compactBytes, gatherMs, ...options }: ScriptedOptions,
     public script: Script = () => REPLIES.ack,
     readonly clock = new ManualClock(),
   ) {
@@ -94,7 +96,7 @@ export class ScriptedDispatcher {
     };
     const retries = (this.retries = new RetryJournal(engine, compactBytes));
     void retries.start();
-    const runtime = { clock, random: () => 0, retries, isolation: new Isolation() };
+    const runtime = { clock, random: () => 0, retries, gatherMs, isolation: new Isolation() };
     this.run = this.dispatcher.attach({ topicQueues: topicQueues as never, ...runtime });
     engine.onTopic((log: TopicLog) => this.run.subscribe(Object.assign(log, { checkedFrom: 0 })));
   }

@@ -20,6 +20,7 @@ import { DispatcherGroup } from './dispatcher-group.js';
 import { Dispatcher } from './dispatcher.js';
 import { graceMsOf, logger } from './dispatcher.runtime.js';
 import { OF_LISTENERS, termsOf } from './terms.js';
+import { GATHER_MS } from './lanes/verdict-gathering.js';
 
 /** Maximum dispatchers, and patterns per dispatcher, in the startup log line. */
 const MAX_LISTED = 10;
@@ -86,6 +87,7 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
       topicQueues: this.topicQueues,
       clock: backoffClock ?? clock,
       runningClock: clock,
+      gatherMs: GATHER_MS,
       // A test that advances the clock needs exact delays.
       random: backoffClock === undefined ? Math.random : () => 0,
       shutdownGraceMs: this.shutdownGraceMs,

@@ -49,6 +49,7 @@ export class Share {
       (this.waiters ??= new Set()).add(grant);
       if (this.waiters.size === 1) this.permits.requeue(this);
       this.permits.watchCalls();
+      for (const listener of this.permits.onWaiter) listener();
     });
   }
 
@@ -68,6 +69,8 @@ export class Share {
 export class Permits {
   /** Negative while more lent permits have come back than were free. */
   free: number;
+  /** Called whenever a request begins to wait for a permit. */
+  readonly onWaiter: Set<() => void> = new Set();
   /** The waiting shares that hold nothing, in arrival order. There may be thousands. */
   private readonly empty = new Set<Share>();
   private readonly holding = new Set<Share>();
@@ -81,6 +84,10 @@ export class Permits {
     private readonly clock: Clock,
   ) {
     this.free = count;
+  }
+
+  get hasWaiters(): boolean {
+    return this.empty.size + this.holding.size > 0;
   }
 
   newShare(limit: number = this.count): Share {

@@ -18,8 +18,11 @@ export interface LaneOwner {
   readonly waits: WaitSignal;
   /** A lane needs one of these too, from its second attempt on. */
   readonly resendPermits: Semaphore;
-  /** Makes the verdict on the lane's head durable. Safe to retry. */
-  commitHead(lane: Lane): Promise<void>;
+  /**
+   * Makes the verdict on the lane's head durable. Safe to retry.
+   * @param mayGather whether the commit may wait for more verdicts
+   */
+  commitHead(lane: Lane, mayGather: boolean): Promise<void>;
   /** Called before and after each backoff. */
   setBackingOff(isBackingOff: boolean): void;
   /** @returns whether the failures of this delivery are logged */
@@ -62,7 +65,8 @@ export class LaneDelivery implements RetryingWorker {
       offset: lane.head,
       key: usesKeys ? (lane.key ?? null) : undefined,
       counters: owner.counters,
-      commit: () => owner.commitHead(lane),
+      // Others may wait for a resend's second permit or a suspect's end, and an operator waits for a skip.
+      commit: () => owner.commitHead(lane, this.permit === 'first' && this.delivery.failures === undefined),
       tryDeadLetter: (write) => this.tryDeadLetter(write),
     };
     this.delivery = new TopicDelivery(deps, this.sender, this.retrier, asLane);

@@ -7,18 +7,20 @@ import { restoreTable } from './lane-restore.js';
 import type { LaneScanner } from './lane-scanner.js';
 import type { Lane, LaneTable, Progress } from './lane-table.js';
 import type { StuckLanes } from './stuck-lanes.js';
+import { VerdictGathering } from './verdict-gathering.js';
 
 /** Keeps a topic's lane table durable. It loads the table, and orders the writes to the checkpoint and `@retry`. */
 export class LaneProgress {
   /** Undefined until it is loaded, like `durable`. A move replaces it. */
   table: LaneTable | undefined;
   durable: Omit<Progress, 'state'> | undefined;
+  readonly gathering: VerdictGathering;
   /** The number of the table's snapshot that is durable. */
   private durableSnapshot = 0;
-  /** One write covers the verdicts that arrived during the previous one, or in the same turn of the event loop. */
+  /** One write covers the verdicts that arrived during the previous one, the gathering, or the same event loop turn. */
   private readonly commits = new Coalescer<void, void>(
     () => this.write(),
-    () => setImmediate(),
+    () => this.gathering.wait()?.then(() => setImmediate()) ?? setImmediate(),
   );
 
   /** @param retrier the worker's. A delivery retries its commits itself. */
@@ -27,7 +29,9 @@ export class LaneProgress {
     private readonly scanner: LaneScanner,
     private readonly stuck: StuckLanes,
     private readonly retrier: Retrier,
-  ) {}
+  ) {
+    this.gathering = new VerdictGathering(deps, () => this.table);
+  }
 
   /** @param isMoving whether an operator's move is about to replace the progress */
   async load(isMoving: () => boolean): Promise<void> {
@@ -65,14 +69,14 @@ export class LaneProgress {
 
   /** Commits progress that no verdict caused. */
   async commit(): Promise<void> {
-    await this.retrier.forever('the commit failed', () => this.commits.run());
+    await this.retrier.forever('the commit failed', () => this.commitNow());
     this.retrier.succeeded();
   }
 
-  /** Makes the verdict on the lane's head durable. Safe to retry. */
-  commitHead(lane: Lane): Promise<void> {
-    if (this.deps.retries.has(lane.head)) return this.endNote(lane).then(() => this.commitFinished(lane));
-    return this.commitFinished(lane);
+  /** See `LaneOwner.commitHead`. */
+  commitHead(lane: Lane, mayGather: boolean): Promise<void> {
+    if (this.deps.retries.has(lane.head)) return this.endNote(lane).then(() => this.commitFinished(lane, false));
+    return this.commitFinished(lane, mayGather);
   }
 
   /**
@@ -80,12 +84,19 @@ export class LaneProgress {
    * stored checkpoint lists the lane, and before the verdict.
    */
   async endNote(lane: Lane): Promise<void> {
-    if (lane.firstSnapshot > this.durableSnapshot) await this.commits.run();
+    if (lane.firstSnapshot > this.durableSnapshot) await this.commitNow();
     await this.deps.retries.end([lane.head]);
   }
 
-  private commitFinished(lane: Lane): Promise<void> {
+  private commitFinished(lane: Lane, mayGather: boolean): Promise<void> {
     this.table?.finish(lane);
+    if (!mayGather) return this.commitNow();
+    this.gathering.add(lane);
+    return this.commits.run();
+  }
+
+  private commitNow(): Promise<void> {
+    this.gathering.hurry();
     return this.commits.run();
   }
 
@@ -93,6 +104,7 @@ export class LaneProgress {
     const table = this.table as LaneTable;
     const { finishedAhead, ...checkpoint } = table.snapshot();
     const { snapshots } = table;
+    this.gathering.onCommit();
     await this.deps.claim.commit(checkpoint);
     this.durableSnapshot = snapshots;
     this.durable = { nextOffset: checkpoint.nextOffset, finishedAhead };

@@ -74,6 +74,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
     const { waits } = this;
     if (!this.isStopping) this.waits = new WaitEnd();
     waits.end();
+    this.progress.gathering.check();
     this.wake();
   }
 
@@ -81,8 +82,8 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
     this.addWorking(isBackingOff ? -1 : 1);
   }
 
-  commitHead(lane: Lane): Promise<void> {
-    return this.progress.commitHead(lane);
+  commitHead(lane: Lane, mayGather: boolean): Promise<void> {
+    return this.progress.commitHead(lane, mayGather);
   }
 
   onStuck(delivery: LaneDelivery): boolean {
@@ -167,6 +168,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
     this.launchSkipped(table);
     if (!group.directives.isPaused) this.launchReady(table);
     if (table.isFull) this.stuck.parkIfNeeded(table);
+    this.progress.gathering.check();
     const needsRead = this.needsRead(table);
     // Due retries and new messages take turns.
     const due = this.didReviveLast && needsRead ? undefined : this.stuck.dueHeads(table);
