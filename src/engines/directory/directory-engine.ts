@@ -92,7 +92,7 @@ export class DirectoryEngine implements Engine {
         load: ({ serial }) => call('load', serial),
         commit: ({ serial }, checkpoint, maySkipSync) => {
           assertCheckpoint(checkpoint);
-          return call('commit', serial, checkpoint, maySkipSync);
+          return maySkipSync ? call('commit', serial, checkpoint, true) : call('commit', serial, checkpoint);
         },
       },
       logger,

@@ -245,7 +245,10 @@ export class EngineServer {
       leave: async (offer) => table.leave(participant, offer),
       release: async (serial) => table.release(participant, serial),
       load: async (serial) => withClaim(serial, (file, name) => file.checkpoints.load(name)),
-      commit: async (serial, ...args) => withClaim(serial, (file, name) => file.checkpoints.commit(name, ...args)),
+      commit: async (serial, ...args) => {
+        const isUnsynced = await withClaim(serial, (file, name) => file.checkpoints.commit(name, ...args));
+        return isUnsynced ? true : undefined;
+      },
       create: (name) => this.#create(name),
       refresh: async (name) => {
         const file = name !== undefined && isWrittenByOwner(name) ? await engine.internalLog(name) : undefined;

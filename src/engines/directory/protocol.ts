@@ -72,7 +72,7 @@ export interface EngineCalls {
   release(serial: number): Promise<void>;
   load(serial: number): Promise<Checkpoint>;
   /** @returns true if the checkpoint is unsynced. An owner of version 0.4.0 always syncs, and returns nothing. */
-  commit(serial: number, checkpoint: Checkpoint, maySkipSync?: boolean): Promise<boolean | undefined>;
+  commit(serial: number, checkpoint: Checkpoint, maySkipSync?: true): Promise<true | undefined>;
   create(name: string): Promise<void>;
   /** Sends all changes, and the extent of this log if it exists. */
   refresh(name?: string): Promise<void>;
