@@ -275,6 +275,9 @@ describe('a process whose event loop is blocked', () => {
     const { start, seen, lines, fileOf } = await application();
     const web = await start('web');
     const busy = await start('busy', { listeners: [['orders', 'order.a']] });
+    // Either process could get a new topic, so this one takes it before the other starts.
+    await web.run('publish', 'order.a', { text: 'first' });
+    await seen(/busy got order.a first/);
     const idle = await start('idle', { listeners: ORDERS });
     await web.run('publish', 'order.a', { text: 'long', blocksUntil: fileOf('go'), blocks: 'busy' });
     await seen(/busy got order.a long/);
@@ -287,7 +290,7 @@ describe('a process whose event loop is blocked', () => {
     await idle.run('publish', 'order.a', { text: 'next' });
     await seen(/got order.a next/);
 
-    expect(lines(/got order.a/)).toEqual(['busy got order.a long', 'busy got order.a next']);
+    expect(lines(/got order.a/)).toEqual(['first', 'long', 'next'].map((text) => `busy got order.a ${text}`));
     for (const each of [busy, idle]) await each.close();
   });
 });
