@@ -1,4 +1,4 @@
-import { systemClock } from '../../common/async/index.js';
+import { inBackground, systemClock } from '../../common/async/index.js';
 import { brokerError, KafkaCode, partitionKey, type BrokerAddress, type KafkaTransport } from '../protocol/index.js';
 import { fetchRequest, type FetchedPartition, type FetchResponse, type PartitionFetch } from './fetch.requests.js';
 import type { Isolation } from './fetched-record.js';
@@ -58,10 +58,12 @@ export class FetchQueue {
   private schedule(): void {
     if (this.isScheduled) return;
     this.isScheduled = true;
-    setImmediate(() => {
+    const dispatch = (): void => {
       this.isScheduled = false;
       this.dispatch();
-    });
+    };
+    // A request serves many callers, and its end schedules the next one.
+    void inBackground(() => setImmediate(dispatch));
   }
 
   private dispatch(): void {
