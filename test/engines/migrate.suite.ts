@@ -182,8 +182,16 @@ export function describeMigration(name: string, newStore: () => BrokerOptions | 
       };
       const stored = await entriesOf(onFiles());
       const isCopied = options.engine === 'postgres';
-      expect((await run()).jobs).toBe(isCopied ? 'copied' : 'not-copied');
-      expect(await entriesOf(onTarget())).toEqual(isCopied ? stored : undefined);
+      // The copy is read when it is complete, because the migration then converts it to rows.
+      const copies: unknown[] = [];
+      const report = await run((target) => {
+        const finish = target.finish.bind(target);
+        target.finish = async () => {
+          await finish();
+          copies.push(await entriesOf(onTarget()));
+        };
+      });
+      expect([report.jobs, copies]).toEqual(isCopied ? ['copied', [stored]] : ['not-copied', [undefined]]);
       const { url = '', schema } = options.postgres ?? {};
       const moved = (): Queue => new Queue('mail', { connection: mmmqConnection({ postgres: { url, schema } }) });
       const after = isCopied ? closedLater(moved()) : openQueue();
