@@ -5,6 +5,7 @@ import { batch } from './batch.benchmark.js';
 import { besideKafka } from './beside-kafka.benchmark.js';
 import { cdc } from './cdc.benchmark.js';
 import { concurrent } from './concurrent.benchmark.js';
+import { defaultListener } from './default-listener.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
 import { encodings } from './encodings.benchmark.js';
 import { eventFleet } from './event-fleet.benchmark.js';
@@ -41,6 +42,7 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[], 
   'job-workers': jobWorkers,
   fleet: (subjects, options) => fleet(subjects, options.fleet),
   'event-fleet': (subjects, options) => eventFleet(subjects, options.engineCommitMs),
+  'default-listener': defaultListener,
   'job-producers': jobProducers,
   'job-contention': jobContention,
   'job-rows': jobRows,
@@ -72,6 +74,7 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   'job-workers': ['BullMQ', 'PostgreSQL'],
   fleet: ['BullMQ', 'PostgreSQL'],
   'event-fleet': ['BullMQ', 'PostgreSQL'],
+  'default-listener': ['PostgreSQL'],
   'job-producers': ['PostgreSQL'],
   'job-contention': ['PostgreSQL'],
   'job-rows': ['PostgreSQL'],
