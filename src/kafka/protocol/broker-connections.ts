@@ -1,6 +1,6 @@
 import { isIP } from 'node:net';
 import type { Connection, ConnectionOptions } from '@platformatic/kafka';
-import { inBackground, onAbort, RunningTimer } from '../../common/async/index.js';
+import { onAbort, RunningTimer } from '../../common/async/index.js';
 import { API_VERSIONS_KEY, negotiate, readBrokerApis, type BrokerApis, type RequestVersions } from './api-versions.js';
 import { bearerOptions } from './bearer-authentication.js';
 import type { KafkaClient } from './kafka-client.loader.js';
@@ -61,8 +61,7 @@ export class BrokerConnections {
    */
   async request<T>(address: BrokerAddress, timeoutMs: number, exchange: Exchange<T>, signal?: AbortSignal): Promise<T> {
     const endpoint = `${address.host}:${address.port}`;
-    // A connection outlasts the request that opens it.
-    const channel = this.takeIdle(endpoint) ?? (await inBackground(() => this.connect(address, endpoint)));
+    const channel = this.takeIdle(endpoint) ?? (await this.connect(address, endpoint));
     const { connection, versions, apis } = channel;
     const stopWatching = signal && onAbort(signal, () => this.drop(connection));
     let isUsable = false;
