@@ -1,5 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
-import { retrying, Semaphore, systemClock, WaitEnd } from '../../../common/async/index.js';
+import { inBackground, retrying, Semaphore, systemClock, WaitEnd } from '../../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
 import { KafkaReader } from '../../../kafka/fetch/index.js';
 import {
@@ -173,7 +173,7 @@ export class ClusterClient {
     const protocol = await PlatformaticKafkaProtocol.open(options);
     try {
       const { clusterId } = await protocol.metadata([]);
-      if (expected === undefined || clusterId === expected) return protocol;
+      if (expected === undefined || clusterId === expected) return outsideCallers(protocol);
       const reason = `the Kafka cluster has the id ${clusterId}, not ${expected}; check bootstrapServers and clusterId`;
       throw new MmmqError(ErrorCode.KAFKA_TOPOLOGY, reason);
     } catch (error) {
@@ -181,4 +181,16 @@ export class ClusterClient {
       throw this.asIoError(error);
     }
   }
+}
+
+/** Any request may open a connection, which would keep the context of that request's caller after its end. */
+function outsideCallers(protocol: KafkaTransport): KafkaTransport {
+  return {
+    metadata: (topics) => inBackground(() => protocol.metadata(topics)),
+    topicConfig: (topic) => inBackground(() => protocol.topicConfig(topic)),
+    openSession: () => inBackground(() => protocol.openSession()),
+    produce: (request) => inBackground(() => protocol.produce(request)),
+    send: (request, options) => inBackground(() => protocol.send(request, options)),
+    close: () => protocol.close(),
+  };
 }
