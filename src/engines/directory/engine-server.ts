@@ -28,7 +28,7 @@ interface Node extends KnownNode {
 /** Serves an open file engine to the nodes of a directory. It knows nothing of sockets. */
 export class EngineServer {
   isClosing = false;
-  /** A survivor that the owner keeps waiting cannot list its claims, so its grace period stands still. */
+  /** A survivor that the owner keeps waiting cannot list its claims, so its grace period is paused. */
   areNewcomersWaiting = false;
   readonly #nodes = new Set<Node>();
   readonly #survivors: Survivors;
