@@ -1,6 +1,6 @@
 import { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 
-/** One day. A dispatcher also caps the wait at its `backoff.max-ms`. */
+/** One day. A dispatcher also caps the wait at its `backoff.maxMs`. */
 const MAX_MS = 86_400_000;
 
 /**
@@ -9,8 +9,8 @@ const MAX_MS = 86_400_000;
  *
  *     throw new RetryLater(30_000, 'the mail server is being restarted');
  *
- * With `LocalModule` or `TestingBroker`, a delay above 0 is exact. Over HTTP it is rounded up to seconds, and the
- * dispatcher waits at least its own backoff. Both wait at most `backoff.max-ms`.
+ * With `MmmqModule`, `LocalModule` or `TestingBroker`, a delay above 0 is exact. Over HTTP it is rounded up to seconds,
+ * and the dispatcher waits at least its own backoff. Both wait at most `backoff.maxMs`, 60 seconds by default.
  */
 export class RetryLater extends MmmqError {
   /**
