@@ -13,7 +13,10 @@ import { withDirectoryRemedy } from './unusable-directory.js';
 
 /** How long a producer's call waits for the next owner, however short `lockWaitMs` is. */
 const TAKEOVER_MS = 30_000;
-/** Receipts expire, and a repeat must still find that of its call. So a call is repeated for at most this long. */
+/**
+ * The owner recognizes a repeated call by the receipt that it has stored for it. Receipts expire, and a later repeat
+ * would run twice. So a call is repeated for at most this long.
+ */
 const MAX_RETRY_MS = 300_000;
 /** Ends a worker's call that the store had held. It has changed nothing, so it goes to the next owner. */
 const HANDED_OVER = new MmmqError(ErrorCode.CLOSED, 'the job queues were handed over');
@@ -41,7 +44,7 @@ export class DirectoryQueues implements QueueAccess {
   readonly #route: Route<JobsService>;
   /** Pending while this thread's last store closes. */
   #handover: { readonly ended: Promise<void>; end(): void } | undefined;
-  /** The store that was here at `close`. It rejects a late call at once, which a client of a socket would repeat. */
+  /** The store that was here at `close`. It rejects a late call immediately. Over a socket, it would be repeated. */
   #closedService: JobsService | undefined;
   #lazyRemote: RemoteQueues | undefined;
   readonly #threads: OwnerThreads;
@@ -107,7 +110,7 @@ export class DirectoryQueues implements QueueAccess {
 
   connect(client: ConnectedClient, signal?: WaitSignal): Promise<void> {
     this.#clients.add(client);
-    // The thread cannot see that the new client has `serve: false`.
+    // With a client that has `serve: false`, this process must not own the directory. Its thread cannot see that.
     if (!this.options.mayServe()) void this.#threads.close(true);
     return this.#access.connect(client, signal);
   }
@@ -222,7 +225,7 @@ export class DirectoryQueues implements QueueAccess {
     const fileSystem = new NodeFileSystem();
     const onFailure = (error: unknown): void => {
       heapFailure.note(error);
-      // The claim of a thread that was started meanwhile would keep every process from the directory.
+      // A thread may have been started to take the store over. Its claim would keep every process from the directory.
       void this.#threads.close(true);
     };
     return {

@@ -12,7 +12,10 @@ import { QueueStore } from '../store/index.js';
 import { watchForBlocks } from './block-watch.js';
 import { DirectoryQueueLog } from './directory.queue-log.js';
 
-/** With more of their budget, the rows would keep the jobs in a thread from starting. */
+/**
+ * A thread's heap is only as large as the memory budget. If the rows took more than this share of it, the store would
+ * hold jobs back there to save memory.
+ */
 const MAX_MOVED_SHARE = 0.66;
 
 const INTERRUPTED = new MmmqError(ErrorCode.CLOSED, 'the job queues go to another owner');
@@ -59,7 +62,10 @@ export class JobsService implements DirectoryService {
     return this.#open?.store as QueueStore;
   }
 
-  /** A thread has only the budget, and a second copy of a larger store may not fit the container. */
+  /**
+   * Whether the store fits a thread. In a small container, a thread's heap is limited to the memory budget, and a
+   * second copy of a larger store might not fit the container.
+   */
   get mayMove(): boolean {
     const heapBytes = this.#open?.store.state.heapBytes ?? 0;
     return HEAP_BYTES >= HEAP_LIMIT_BYTES || heapBytes <= MAX_MOVED_SHARE * HEAP_BYTES;

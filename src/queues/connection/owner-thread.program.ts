@@ -68,7 +68,7 @@ const topicsRoute =
 /** With topics, the job queues open on demand. */
 const route = topicsRoute ?? jobsRoute;
 
-/** The lock clock asks this while there are locks, so an idle process is not woken. */
+/** Pings the main thread. The clock of the jobs' locks calls it only while there are locks, not when idle. */
 function isProcessBlocked(): boolean {
   if (monotonicMs() - pingedAtMs < PING_MS) return false;
   if (!hasAnswer) return true;

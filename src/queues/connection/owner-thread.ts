@@ -25,7 +25,7 @@ export class OwnerThread {
     const workerData: ThreadInput = { ...input, protocol: THREAD_PROTOCOL };
     // A thread would report a missing file only after its start, for which the newcomer waits.
     const file = installedRequire().resolve(codeFile(PROGRAM));
-    // It does not see its process's flags, and must accept no more rows than the process could open again.
+    // A thread does not see its process's heap flags. It must accept no more rows than the process could open again.
     const resourceLimits = { maxOldGenerationSizeMb: HEAP_BYTES / MIB };
     const worker = new Worker(file, { workerData, name: 'mmmq job store', resourceLimits, ...withoutPreloads() });
     let failure: Error | undefined;

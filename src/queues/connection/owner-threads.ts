@@ -106,7 +106,8 @@ export class OwnerThreads {
     this.#thread = undefined;
     if (topicsThreads.get(dir) === thread) topicsThreads.delete(dir);
     if (failure === undefined) return;
-    // A thread has only the budget. A store that was filled with a larger one may still fit the main thread.
+    // A thread's heap is limited to the memory budget. A store that was filled under a larger budget may still fit the
+    // main thread, which has V8's whole heap.
     if (isHeapFailure(failure) && HEAP_BYTES < HEAP_LIMIT_BYTES)
       return this.#cannotStart('they exceed their memory budget', 'remove jobs or add memory, and then restart it');
     if (heapFailure.note(failure)) return;

@@ -21,7 +21,7 @@ const HOUR_MS = 3_600_000;
 const ERASURE_TIMING = {
   /** A log that has changed is erased this long after its last erasure. */
   periodMs: 12 * HOUR_MS,
-  /** Listeners get this long to read the events of a removed job. */
+  /** `QueueEvents` gets this long to read the events of a removed job. */
   eventGraceMs: 6 * HOUR_MS,
   checkMs: 60_000,
   /** Other processes wait for a store that closes, so it gives an erasure only this long. */

@@ -361,7 +361,7 @@ export class QueueStore implements QueueAccess {
   }
 
   #onSettled(outcome: Settled): void {
-    // If the heap is pressed, rows are about to move to the index. Measuring before that would stop jobs needlessly.
+    // If the heap is filling, rows are about to move to the index. Measuring before that would stop jobs needlessly.
     if (!this.#commit.keeper.isPressed) this.#measure();
     this.#compaction.onSettled(outcome);
     if (outcome !== 'undone' && outcome !== 'disk-full') this.#removals.start();

@@ -165,7 +165,7 @@ export class TaskRunner {
       this.waits.endBackoff();
     }
     if (dispatcher.isPaused) return this.waits.waitFor('the dispatcher is paused');
-    const topic = this.doubtfulTopic;
+    const topic = this.topicToCheck;
     const obstacle = topic === undefined ? undefined : this.runtime.obstacleIn(dispatcher.name, topic);
     if (obstacle === undefined) return this.waits.isDue();
     this.awaitedTopic = topic;
@@ -174,7 +174,7 @@ export class TaskRunner {
   }
 
   /** The topic of the next message, if that may be for another node. */
-  private get doubtfulTopic(): string | undefined {
+  private get topicToCheck(): string | undefined {
     if (this.record.kind === 'replay') return this.record.topic;
     const letter = this.foreignLetter;
     const isNext = letter?.offset === this.record.cursor && this.log.countOpen(letter.offset, letter.offset + 1) === 1;

@@ -148,7 +148,10 @@ export interface StoreDiagnosis {
   readonly queues: readonly QueueDiagnosis[];
 }
 
-/** Like {@link summarize}, with what shows that an operator is needed. It reads two more rows of a queue. */
+/**
+ * Like {@link summarize}, but also says when a queue's last job has failed, and whether a worker holds an active one.
+ * That shows whether an operator is needed, and reads two more rows of each queue.
+ */
 export function diagnose(tx: Transaction, queue: QueueState): StoreDiagnosis {
   const queues = Array.from(summariesOf(tx, queue), ([summary, { lists }]): QueueDiagnosis => {
     const failed = summary.counts.failed === 0 ? undefined : lists.failed.last;
