@@ -132,7 +132,16 @@ export interface SubscriptionView {
 }
 
 export type StuckCause =
-  'running' | 'timeout' | 'abandoned' | 'crash' | 'unreachable' | 'blocked' | 'nack' | 'response' | 'other';
+  | 'running'
+  | 'timeout'
+  | 'abandoned'
+  | 'crash'
+  | 'unreachable'
+  | 'blocked'
+  | 'nack'
+  | 'deferred'
+  | 'response'
+  | 'other';
 
 /** A message that has failed and will be retried, or whose call is still running after the timeout. */
 export interface StuckMessage {

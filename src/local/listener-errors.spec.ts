@@ -69,6 +69,16 @@ describe("the reason of a listener's failure", () => {
     expect(logged).toHaveBeenCalledWith(expect.stringContaining(reason), expect.anything());
   });
 
+  it('is not a fault of the store if the listener has thrown RetryLater', async () => {
+    const longerThanTheTestMs = 600_000;
+    const delivery = { backoff: { initialMs: 1, maxMs: longerThanTheTestMs } };
+    await start(throwing(new RetryLater(longerThanTheTestMs, 'the bank sent a NACK')), { delivery });
+    await app.get(Producer).produce('a', 1);
+    const stuck = async () => (await request(app.getHttpServer()).get(URL).expect(200)).body.longestStuck;
+    await until(async () => (await stuck()) !== undefined);
+    expect(await stuck()).toMatchObject({ cause: 'deferred', advice: expect.stringContaining('RetryLater') });
+  });
+
   it("has the details of an HttpException, also in the broker's line about the dead letter", async () => {
     const logged = jest.spyOn(SafeLogger.prototype, 'error');
     await start(throwing(new BadRequestException(['email must be an email'])), { delivery: { maxResends: 0 } });

@@ -62,4 +62,4 @@ export {
 } from './subscription.js';
 export { batchVerdictsOf, PLAIN_ACK, verdictOf, type Verdict, type Verdicts } from './verdict.js';
 export type { ParsedBody } from './sender.js';
-export { describesNack, failureIn, termsOf } from './terms.js';
+export { describesDeferral, describesNack, failureIn, termsOf } from './terms.js';

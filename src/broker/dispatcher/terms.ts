@@ -75,6 +75,11 @@ export function describesNack(problem: string): boolean {
   return problem.includes('NACK') || problem.includes('the listener failed');
 }
 
+/** Whether a problem describes the delay that a listener in the broker's process has asked for. */
+export function describesDeferral(problem: string): boolean {
+  return /^attempt [^:]+: deferred\b/.test(problem);
+}
+
 interface Described {
   readonly name: string;
   readonly host: DeliveryTarget;

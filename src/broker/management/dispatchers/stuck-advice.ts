@@ -1,6 +1,13 @@
 import type { DispatcherRequest, StuckCause } from '../../../admin-api/index.js';
 import { isQueueTarget } from '../../../core/index.js';
-import { describesNack, failureIn, isAbandoned, isBrokersOwn, isUnreachable } from '../../dispatcher/index.js';
+import {
+  describesDeferral,
+  describesNack,
+  failureIn,
+  isAbandoned,
+  isBrokersOwn,
+  isUnreachable,
+} from '../../dispatcher/index.js';
 
 export interface Symptoms {
   /** The broker's own words for the last failure, without anything that the consumer wrote. */
@@ -13,6 +20,8 @@ type Settings = Pick<DispatcherRequest, 'order' | 'maxAttempts' | 'timeoutMs' | 
 
 export function causeOf({ reason = '', isOverdue, crashes }: Symptoms): StuckCause {
   if (isOverdue) return 'running';
+  // This problem quotes the listener's reason, which must not be read as another cause.
+  if (describesDeferral(reason)) return 'deferred';
   const failure = failureIn(reason);
   if (failure !== undefined && isBrokersOwn(failure)) return 'blocked';
   if (crashes > 0) return 'crash';
@@ -54,6 +63,7 @@ export function adviceFor(cause: StuckCause, settings: Settings): string {
       "Fix the consumer's error and retry, or skip the message. It becomes a dead letter after its last resend.",
       ...useKeys,
     ],
+    deferred: ['The listener threw RetryLater, and is called again after that delay.', giveUp, ...useKeys],
     response: ['Fix what keeps the consumer from responding with an ACK or a NACK.', giveUp, ...useKeys],
     other: ["Read the broker's log for the cause, and check its disk or engine."],
   };
