@@ -105,11 +105,14 @@ export class ClaimTable {
   /** @param order `fewest` spreads claims. `turns` is for tests: the first member gets all, and then the next. */
   constructor(private readonly order: 'fewest' | 'turns') {}
 
-  /** Whether the node has a claim on the topic. */
-  holds(participant: Participant, topic: string): boolean {
-    for (const { grants } of this.#groups.values())
-      if (grants.get(topic)?.member.participant === participant) return true;
-    return false;
+  /** The serials of the node's claims on the topic. */
+  serialsOn(participant: Participant, topic: string): number[] {
+    const serials: number[] = [];
+    for (const { grants } of this.#groups.values()) {
+      const grant = grants.get(topic);
+      if (grant?.member.participant === participant) serials.push(grant.serial);
+    }
+    return serials;
   }
 
   /** The suspects if all nodes die now. */
