@@ -61,6 +61,7 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   const isRunning = (): boolean => (this as Partial<bullmq.Worker> | undefined)?.isRunning?.() === true;
   const session = new Session({ ...settings, location }, client, () => isOpenWorker(this), isRunning);
   const backend = new MmmqBackend(session, true, name, prefix, owner, supervisor);
+  // On a directory, filling would give a whole burst to the first worker that wakes. Single takes spread it evenly.
   if (isWorker && 'postgres' in location && this !== undefined) backend.fillSlotsOf(this as bullmq.Worker);
   if (isWorker && owner.allowRemoteCancel === true) backend.watchCancellations(this as bullmq.Worker);
   if (isWorker && this !== undefined) prepareWorker(this as bullmq.Worker, options.connection);
