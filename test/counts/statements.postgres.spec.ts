@@ -1,5 +1,6 @@
-import { afterAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { afterAll, afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { JobDatabase } from '../../src/queues/postgres/job-database.js';
+import { ShortSteps } from '../../src/queues/postgres/short-step.js';
 import { type Node, postgresNodes } from '../queues/support/postgres-nodes.js';
 import { finishOf, newJob, QUEUE, TAKER } from '../queues/support/store-fixture.js';
 import { newSchemaName, sql } from '../support/postgres-engine.js';
@@ -20,6 +21,7 @@ const server = await PostgresServer.startOwn({
 const { url } = server;
 await sql(url, 'CREATE EXTENSION pg_stat_statements');
 afterAll(() => server.stop());
+afterEach(() => void jest.restoreAllMocks());
 
 let node: Node;
 
@@ -43,30 +45,45 @@ async function statementsOf(work: () => Promise<unknown>): Promise<number> {
 beforeEach(async () => {
   // A timer starts the recount, which would add its statements to any test.
   jest.spyOn(JobDatabase.prototype, 'recount').mockResolvedValue();
+  // The first step of each minute is a general one.
+  jest.spyOn(Date, 'now').mockReturnValue(Date.now());
   node = await openNode(url, newSchemaName());
   await node.call('addJobs', QUEUE, [newJob('later', '0', { delay: DAY_MS })]);
   await add(BATCH);
   await completeAndTake(await take(BATCH));
 });
 
-describe.each([1, BATCH])('the statements of a step for %i of a queue with kept and delayed jobs', (count) => {
-  it('are 16 for adds', async () => {
-    expect(await statementsOf(() => add(count))).toBe(16);
+const GENERAL = { add: 16, emptyTake: 7, take: 14, completion: 25, perCompletion: 1 };
+const SHORT = { add: 6, emptyTake: 2, take: 7, completion: 13, perCompletion: 0 };
+
+describe.each([
+  ['short', 1, SHORT],
+  ['short', BATCH, SHORT],
+  ['general', 1, GENERAL],
+  ['general', BATCH, GENERAL],
+])('the statements of the %s step for %i of a queue with kept and delayed jobs', (step, count, expected) => {
+  beforeEach(() => {
+    if (step === 'general') jest.spyOn(ShortSteps.prototype, 'argumentsOf').mockReturnValue(undefined);
   });
 
-  it('are 7 for takes that find no job', async () => {
-    expect(await statementsOf(() => take(count))).toBe(7);
+  it(`are ${expected.add} for adds`, async () => {
+    expect(await statementsOf(() => add(count))).toBe(expected.add);
   });
 
-  it('are 14 for takes', async () => {
+  it(`are ${expected.emptyTake} for takes that find no job`, async () => {
+    expect(await statementsOf(() => take(count))).toBe(expected.emptyTake);
+  });
+
+  it(`are ${expected.take} for takes`, async () => {
     await add(count);
-    expect(await statementsOf(() => take(count))).toBe(14);
+    expect(await statementsOf(() => take(count))).toBe(expected.take);
   });
 
-  it('are 25, and one for each job, for completions that take the next jobs', async () => {
+  const completions = expected.completion + expected.perCompletion * count;
+  it(`are ${completions} for completions that take the next jobs`, async () => {
     await add(2 * count);
     const taken = await take(count);
-    expect(await statementsOf(() => completeAndTake(taken))).toBe(25 + count);
+    expect(await statementsOf(() => completeAndTake(taken))).toBe(completions);
     expect(await node.call('count', QUEUE, ['active', 'completed'])).toEqual([count, BATCH]);
   });
 });

@@ -7,6 +7,7 @@ import { ErrorCode, MmmqError } from '../../src/core/index.js';
 import { Database } from '../../src/engines/postgres/database.js';
 import { DEFAULT_LIMITS } from '../../src/queues/model/index.js';
 import { JobDatabase } from '../../src/queues/postgres/job-database.js';
+import { ShortSteps } from '../../src/queues/postgres/short-step.js';
 import { newSchemaName, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { type Node, postgresNodes } from './support/postgres-nodes.js';
@@ -79,6 +80,8 @@ async function poll({ store }: Node): Promise<void> {
   spy.mockRestore();
 }
 
+const takeNothing = async ({ call }: Node) => expect(await call('take', QUEUE, TAKER)).toEqual({});
+
 /** Each shows that the jobs `old`, `new` and `other` exist, of which the last two are not durable yet. */
 const OBSERVERS: Record<string, (node: Node) => Promise<unknown>> = {
   'a read': async ({ call }) => expect(await call('getState', QUEUE, 'new')).toBe('waiting'),
@@ -142,6 +145,31 @@ describe('a crash between the two commits of a step', () => {
     const crash = await stopFlushing(url);
     await add(writer, 'new').finally(crash);
     expect([await stored(), await markerCount()]).toEqual(['new waiting', 0]);
+  });
+
+  it.each([
+    ['that nobody has seen is taken back', leaveUnflushed, () => undefined, 'old waiting'],
+    ['that was read is kept', leaveUnflushed, ({ call }) => call('getState', QUEUE, '3'), '3 waiting, old waiting'],
+    ['that an empty take has seen is kept', leaveUnflushed, takeNothing, 'old active'],
+    ['that was acknowledged is kept', (call) => call(), () => undefined, '3 waiting, old waiting'],
+  ])('is the same for the short step: one %s', async (_, send, observe, expected) => {
+    // The first step of each minute is a general one.
+    jest.spyOn(Date, 'now').mockReturnValue(Date.now());
+    jest.spyOn(JobDatabase.prototype, 'recount').mockResolvedValue();
+    const [writer, reader] = [await open(), await open()];
+    await add(writer, 'old');
+    await add(reader, 'removed');
+    await reader.call('remove', QUEUE, 'removed', false);
+    const tried = jest.spyOn(ShortSteps.prototype, 'argumentsOf');
+    const crash = await stopFlushing(url);
+    await send(() =>
+      observe === takeNothing ? writer.call('take', QUEUE, TAKER) : writer.call('addJobs', QUEUE, [newJob('new', '0')]),
+    );
+    await observe(reader);
+    await crash();
+
+    expect(tried).not.toHaveReturnedWith(undefined);
+    expect(await stored()).toBe(expected);
   });
 
   it('keeps a step whose receipt its node has found', async () => {

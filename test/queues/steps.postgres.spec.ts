@@ -1,12 +1,13 @@
 import { afterAll, afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { Client } from 'pg';
+import { ShortSteps } from '../../src/queues/postgres/short-step.js';
 import { newSchemaName, sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { type Node, postgresNodes } from './support/postgres-nodes.js';
 import { intercept, LOST, watch } from './support/round-trips.js';
 import { finishOf, newJob, QUEUE, TAKER } from './support/store-fixture.js';
 
-/* The guards of the SQL functions that ordinary and random calls rarely reach. */
+/* The guards of the SQL functions that ordinary and random calls rarely reach. The short step has its own spec. */
 
 const DAY_MS = 86_400_000;
 const server = await PostgresServer.start();
@@ -22,6 +23,7 @@ afterEach(() => {
 });
 const openNode = postgresNodes();
 beforeEach(async () => {
+  jest.spyOn(ShortSteps.prototype, 'argumentsOf').mockReturnValue(undefined);
   schema = newSchemaName();
   node = await openNode(url, schema);
   other = new Client(url);
@@ -124,6 +126,15 @@ describe('a claim', () => {
 });
 
 describe('a step', () => {
+  it('waits for the lock of its only queue', async () => {
+    await other.query(`BEGIN; SELECT pg_advisory_xact_lock(job_lock_id('${QUEUE}'))`);
+    const adding = add('one');
+    await untilWaitingForLocks(1);
+    await other.query('COMMIT');
+
+    expect(await adding).toBe('1');
+  });
+
   it('locks its queues in the order of their keys, so two flows cannot deadlock', async () => {
     await node.call('addJobs', 'bull:a', [newJob('parent', '0', { id: 'p', waitsForChildren: true })]);
     await other.query("BEGIN; SELECT pg_advisory_xact_lock(job_lock_id('bull:a'))");

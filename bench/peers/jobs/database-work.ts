@@ -16,7 +16,7 @@ export function onEachStep(listener: () => void): void {
   // A prepared statement is parsed once. Its name is unique, and an unnamed one is bound before the next is parsed.
   const isStep = new Map<string | undefined, boolean>();
   prototype.parse = function (query, more) {
-    isStep.set(query.name, query.text.startsWith('SELECT job_step'));
+    isStep.set(query.name, query.text.includes('job_step'));
     parse.call(this, query, more);
   };
   prototype.bind = function (config, more) {

@@ -14,9 +14,10 @@ import {
 } from '../../engines/postgres/queues/index.js';
 import { AnswerCache, type Difference } from './answers.js';
 import { Conversion, NotReadyError } from './conversion.js';
-import { type JobFields, keyOf } from './row.codec.js';
+import { type JobFields, keyOf, textArrayOf } from './row.codec.js';
 import { prepareQueues } from './schema/index.js';
 import { SharedLocks } from './shared-locks.js';
+import { SHORT_STEP, ShortSteps } from './short-step.js';
 import type { QuestionList, Step } from './step.js';
 
 /** The database was restarted or restored. */
@@ -102,6 +103,8 @@ export interface Response {
   /** One for each queue of the request. */
   readonly statuses: readonly Status[];
   readonly nowMs: number;
+  /** Set by `job_short_step`. */
+  readonly isShort?: true;
   /** Null if they were too large to be sent under the lock. */
   readonly answers?: readonly Difference[] | null;
   /** The jobs that open transactions are completing, as indexes into the step's `endedAttempts`. */
@@ -184,6 +187,8 @@ export class JobDatabase {
   #former: string | undefined;
   #opening: Promise<Opened> | undefined;
   #isPrepared = false;
+  /** Undefined if the schema lacks the optional migration. */
+  #shortSteps: ShortSteps | undefined;
   #recountTimer: NodeJS.Timeout | undefined;
   #counts = 0;
   #lastStep = 0;
@@ -261,7 +266,11 @@ export class JobDatabase {
     const bytes = plan.length + blob.bytes + extraBytes;
     const name = step.releasesEarly ? 'job_step_early' : 'job_step';
     const shown = { caller: client, queues: list.queues, coversAllQueues: list.coversAllQueues };
-    const [response] = await this.#call(`${name}($1, $2, $3, $4, $5, $6, $7)`, values, shown, bytes);
+    const general = `${name}($1, $2, $3, $4, $5, $6, $7)`;
+    const short = this.#shortSteps?.argumentsOf(step);
+    const call = short === undefined ? general : `coalesce(${SHORT_STEP}, ${general}::text)`;
+    const [response] = await this.#call(call, [...values, ...(short ?? [])], shown, bytes);
+    if (short !== undefined) this.#shortSteps?.onResponse(step, response.isShort === true);
     if (!this.#isClosed)
       this.#recountTimer ??= setTimeout(() => void this.recount().catch(() => undefined), RECOUNT_MS).unref();
     return response;
@@ -393,7 +402,7 @@ export class JobDatabase {
 
   async #check(): Promise<Opened> {
     const { database, logger } = this;
-    if (!this.#isPrepared) await prepareQueues(database, logger);
+    if (!this.#isPrepared) this.#shortSteps = (await prepareQueues(database, logger)) ? new ShortSteps() : undefined;
     this.#isPrepared = true;
     const seen = Object.fromEntries([...this.#seen].map(([queue, { seq }]) => [keyOf(queue), seq]));
     const sentAtMs = monotonicMs();
@@ -423,7 +432,6 @@ export class JobDatabase {
   }
 }
 
-/** A literal of the type `text[]`. */
 function keysOf(queues: readonly string[]): string {
-  return `{${queues.map((queue) => `"${keyOf(queue).replaceAll(/["\\]/g, '\\$&')}"`).join()}}`;
+  return textArrayOf(queues.map(keyOf));
 }

@@ -87,6 +87,11 @@ export function keyOf(id: string): string {
   return ESCAPE + createHash('sha256').update(JSON.stringify(id)).digest('base64url');
 }
 
+/** A literal of the type `text[]`. */
+export function textArrayOf(texts: readonly string[]): string {
+  return `{${texts.map((text) => `"${text.replaceAll(/["\\]/g, '\\$&')}"`).join()}}`;
+}
+
 function exactKeyOf(id: string, key: string): string | null {
   return key === id ? null : JSON.stringify(id);
 }

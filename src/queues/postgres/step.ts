@@ -41,10 +41,10 @@ type StateChange = readonly [state: number, count: number, score: number | undef
 type EventBatch = readonly [lastSeq: Seq, count: number, text: PlanText];
 type PlannedTaker = readonly [action: number, ...tokenLockMsAndName: unknown[]];
 /** `PartialState` gives each kind its arguments. */
-type PlannedAction =
+export type PlannedAction =
   | readonly [kind: 'claim', number: number, rate: unknown, takers: readonly PlannedTaker[], continuesDrains: true]
   | readonly [kind: Exclude<Action['kind'], 'claim'>, number: number, ...args: unknown[]];
-type PlannedQuestion = readonly [kind: QuestionKind, queue: number, assumed: string | null, ...args: unknown[]];
+export type PlannedQuestion = readonly [kind: QuestionKind, queue: number, assumed: string | null, ...args: unknown[]];
 export type EndedAttempt = readonly [queue: string, job: Job];
 
 /** The argument of `job_write_rows`. A list that would be empty is left out. */
@@ -64,7 +64,7 @@ interface RowsPlan {
 }
 
 /** The argument of `job_apply`. `name` is set only if the rules have changed the queue. */
-interface QueuePlan extends RowsPlan {
+export interface QueuePlan extends RowsPlan {
   name?: string;
   /** The keys of the jobs whose stored notes are deleted first. */
   erasedJobs?: string[];
@@ -73,6 +73,22 @@ interface QueuePlan extends RowsPlan {
   events?: EventBatch[];
   activity?: readonly number[] | undefined;
   actions?: PlannedAction[];
+}
+
+/** The argument `p_plan` of `job_step`. A queue is named by its position in the step's list. */
+export interface Plan {
+  readonly now: number;
+  /** One more than the run has used, because the first new number also serves as the version of the written rows. */
+  readonly seqs: number;
+  readonly questions: readonly PlannedQuestion[];
+  readonly queues: readonly QueuePlan[];
+  readonly afterIntake: readonly number[];
+  readonly links: readonly (readonly string[])[];
+  readonly endedAttempts: readonly (readonly [queue: number, key: string])[];
+  readonly takenIn: readonly string[];
+  readonly receipts: readonly Receipt[];
+  readonly mustWrite: true | undefined;
+  readonly reserveMs: number | undefined;
 }
 
 export interface RowEncoding {
@@ -257,6 +273,8 @@ function linksOf(list: QuestionList, { waitsForLinks }: StepOptions): string[][]
  */
 export class Step {
   readonly list: QuestionList;
+  readonly parts: Plan;
+  /** {@link parts} as JSON. */
   readonly plan: string;
   readonly marker: string;
   /** Extends the timeout for work that the size of the plan does not show. */
@@ -328,9 +346,8 @@ export class Step {
     const first = [...state.ids.map(({ queue }) => queue), ...plans.keys()];
     const list = new QuestionList([...answers.asked], first);
     this.list = list;
-    this.plan = JSON.stringify({
+    this.parts = {
       now: options.now,
-      // One more than the run has used, because the first new number also serves as the version of the written rows.
       seqs: state.seqCount + 1,
       questions: list.fields,
       queues: list.queues.map((queue) => plans.get(queue) ?? {}),
@@ -341,6 +358,7 @@ export class Step {
       receipts: options.receipts,
       mustWrite: options.mustWrite || undefined,
       reserveMs: options.reserveMs,
-    });
+    };
+    this.plan = JSON.stringify(this.parts);
   }
 }

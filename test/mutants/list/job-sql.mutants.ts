@@ -14,6 +14,7 @@ const step = mutantsOf('job_step', '0007-job-step.sql.ts');
 const apply = mutantsOf('job_apply', '0007-job-apply.sql.ts');
 const differences = mutantsOf('job_differences', '0007-questions.sql.ts');
 const keep = mutantsOf('job_keep', '0007-keep.sql.ts');
+const short = mutantsOf('job_short_step', '0007-short-step.sql.ts');
 const early = mutantsOf('job_step_early', '0005-early-release.sql.ts');
 const flush = mutantsOf('job_flush', '0005-early-release.sql.ts');
 const response = mutantsOf('job_response', '0005-early-release.sql.ts');
@@ -54,10 +55,10 @@ export const JOB_SQL_MUTANTS: readonly Mutant[] = [
     "IF EXISTS (SELECT FROM job_rows WHERE group_list = job_group_list(h.id, v_group, 'fresh')) THEN",
   ),
   claim('never ends the turn of the jobs without a group', 'twins', 'h.ungrouped_turn := h.seq;', 'NULL;'),
-  claim("times a lock by the node's clock", 'nodes', 'v_clock + (t ->> ', 'p_now + (t ->> '),
+  claim("times a lock by the node's clock", 'short-step', 'v_clock + (t ->> ', 'p_now + (t ->> '),
   claim('returns any number of bytes under the lock', 'steps', 'p_budget := p_budget - pg_column_size(v_row);', ''),
 
-  step('does not lock its only queue', 'nodes', 'v_void := pg_advisory_xact_lock(job_lock_id(p_keys[1]));', 'NULL;'),
+  step('does not lock its only queue', 'steps', 'v_void := pg_advisory_xact_lock(job_lock_id(p_keys[1]));', 'NULL;'),
   step(
     'locks only the first of its queues',
     'steps',
@@ -90,7 +91,7 @@ export const JOB_SQL_MUTANTS: readonly Mutant[] = [
   ),
   step(
     'stores no receipt of its own',
-    'nodes',
+    'short-step',
     'VALUES (p_client, p_number, p_number, v);',
     "SELECT '', 0, 0, v WHERE false;",
   ),
@@ -112,6 +113,36 @@ export const JOB_SQL_MUTANTS: readonly Mutant[] = [
   differences("overlooks a job's notes", 'steps', 'LIMIT 1) IS NULL THEN key END', 'LIMIT 0) IS NULL THEN key END'),
   differences('confuses the jobs of two queues', 'steps', 'v_job_without_notes := NULL;', ''),
   keep("leaves a removed job's notes", 'steps', 'IF j.has_notes THEN', 'IF false THEN'),
+
+  short('does not lock its queue', 'short-step', ' || pg_advisory_xact_lock(job_lock_id(p_key))', ''),
+  short('does not lock its client', 'short-step', 'pg_advisory_xact_lock(job_lock_id(p_client))::text || ', ''),
+  short('stores a step that its node has given up', 'short-step', 'r.number < p_number', 'r.number <> -1'),
+  short(
+    'overlooks a restore',
+    'short-step',
+    "\n    AND p_incarnation = job_incarnation() || '/' || (SELECT xmin FROM broker_version WHERE version = 1)",
+    '',
+  ),
+  short('ignores a pause', 'short-step', 'NOT (h.is_paused OR h.has_groups)', 'NOT h.has_groups'),
+  short('ignores a reservation', 'short-step', ' AND h.reserved_by IS NULL', ''),
+  short('overlooks committed intake', 'short-step', 'IF v_found.may_have_intake THEN', 'IF false THEN'),
+  short(
+    'passes the intake of an open transaction',
+    'short-step',
+    'least(v_first_intake, v_found.oldest_open)',
+    'pg_current_xact_id()',
+  ),
+  short('waits for a transaction that is completing a job', 'short-step', 'FOR UPDATE SKIP LOCKED', 'FOR UPDATE'),
+  short('completes a job that has changed', 'short-step', 'IF NOT v_has_all THEN RETURN NULL; END IF;', ''),
+  short("overlooks a job's notes", 'short-step', 'IF FOUND THEN RETURN NULL; END IF;', ''),
+  short('returns any number of bytes under the lock', 'short-step', 'v_budget := v_budget - octet_length(v_text);', ''),
+  short(
+    'leaves a marker that nobody finds',
+    'short-step',
+    '(job_marker_of(p_key), h.seq, 0, NULL)',
+    '(job_marker_of(p_key), -h.seq, 0, NULL)',
+  ),
+  short('notifies no event reader', 'short-step', ' OR h.events_watched_until > v_clock', ''),
 
   settle('does not wait for a running step', 'steps', 'PERFORM pg_advisory_xact_lock(job_lock_id(p_client));', ''),
   settle(

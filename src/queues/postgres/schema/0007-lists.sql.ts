@@ -1,9 +1,5 @@
 import { LIST, STATE } from './0004-names.js';
 
-/** Whether the schema has migration 0007, which creates no object. */
-export const HAS_JOB_LISTS: string = `(SELECT lanname = 'plpgsql'
-  FROM pg_proc JOIN pg_language l ON l.oid = prolang WHERE pg_proc.oid = 'job_list'::regproc)`;
-
 /**
  * The functions of the generated columns, with the results that they have in `0004-job-tables.sql.ts`. Each statement
  * that writes such a column parses an SQL function again. A session parses PL/pgSQL only once.

@@ -13,8 +13,9 @@ import { JOB_SERVER_CHECKS } from './0005-server-checks.sql.js';
 import { JOB_APPLY } from './0007-job-apply.sql.js';
 import { JOB_CHECKED_WRITE } from './0007-job-step.sql.js';
 import { JOB_KEEP } from './0007-keep.sql.js';
-import { HAS_JOB_LISTS, JOB_LISTS } from './0007-lists.sql.js';
+import { JOB_LISTS } from './0007-lists.sql.js';
 import { JOB_DIFFERENCES } from './0007-questions.sql.js';
+import { JOB_SHORT_STEP } from './0007-short-step.sql.js';
 
 export interface JobMigration extends Migration {
   /** Set if it only makes calls faster, so that a node or a guest also works without it. */
@@ -38,8 +39,7 @@ export const JOB_MIGRATIONS: readonly JobMigration[] = [
   { version: -5, sql: JOB_GROUPS + JOB_QUESTIONS + JOB_SERVER_CHECKS + JOB_EARLY_RELEASE + JOB_INTAKE + JOB_REVISIONS },
   {
     version: -7,
-    sql: JOB_LISTS + JOB_DIFFERENCES + JOB_KEEP + JOB_APPLY + JOB_CHECKED_WRITE,
-    isPresent: HAS_JOB_LISTS,
+    sql: JOB_LISTS + JOB_DIFFERENCES + JOB_KEEP + JOB_APPLY + JOB_CHECKED_WRITE + JOB_SHORT_STEP,
     isOptional: true,
   },
 ];
