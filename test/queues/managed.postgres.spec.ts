@@ -344,6 +344,20 @@ describe('a pooler, which invents process ids', () => {
     expect(notifications.isListening).toBe(true);
   });
 
+  it('gets no setting or lock, which a change to transaction mode would leave to other clients', async () => {
+    const pooler = await LocalPgBouncer.start(url, 'session', 5);
+    stops.push(() => pooler.stop());
+    const notifications = await idle(await open(pooler.url));
+    expect(notifications.isListening).toBe(true);
+    await pooler.setMode('transaction');
+    // One query, because the pooler gives the session to others after it.
+    const { rows } = await notifications.client.query(`
+      SELECT name FROM pg_settings WHERE source = 'session' AND name <> 'application_name'
+      UNION ALL SELECT locktype FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()
+      UNION ALL SELECT 'listening' FROM pg_listening_channels()`);
+    expect(rows).toEqual([{ name: 'listening' }]);
+  });
+
   it.each([1, 3])('fails the trial in transaction mode with %i sessions, and none is left listening', async (size) => {
     const pooled = await through('transaction', size);
     const node = await open(pooled);

@@ -81,12 +81,16 @@ export class JobNotifications {
     try {
       if (!wasListening) {
         await client.connect();
-        this.canListen = await this.keepsItsSession(client);
+        const pid = await backendOf(client);
+        // Any proxy announces a process id of its own making.
+        const isDirect = pid === String((client as Client & { processID: number }).processID);
+        this.canListen = isDirect || (await this.keepsItsSession(client, pid));
         if (!this.canListen) {
           this.drop(client);
           return UNTIL_WOKEN_MS;
         }
-        await holdPresence(client, this.node.id);
+        // If a pooler's mode changed, other clients would get the lock and its settings, and keep a dead node listed.
+        if (isDirect) await holdPresence(client, this.node.id);
       }
       // The query also finds a dead connection, and a schema that was created again.
       const { rows } = await client.query<{ channel: string }>("SELECT 'mmmq_jobs_' || $1::regclass::oid AS channel", [
@@ -105,16 +109,10 @@ export class JobNotifications {
   }
 
   /**
-   * Whether this connection always reaches the same server session, as `LISTEN` requires. A pooler in transaction mode
-   * does not: it hands the session to other clients.
-   *
-   * If the process id announced at connection time is the server's own, the connection is direct. Any proxy announces
-   * an id of its own making, whether or not it keeps the session. So in that case the connection is tested.
+   * Whether a connection through a proxy always reaches the same server session, as `LISTEN` requires. A pooler in
+   * transaction mode does not: it hands the session to other clients.
    */
-  private async keepsItsSession(client: Client): Promise<boolean> {
-    const { processID } = client as Client & { processID: number };
-    const pid = await backendOf(client);
-    if (pid === String(processID)) return true;
+  private async keepsItsSession(client: Client, pid: string | undefined): Promise<boolean> {
     // With most poolers, the session now moves to another connection. Finding that out first avoids leaving a trial
     // `LISTEN` in a session that others use.
     const [other] = await this.node.database.query('SELECT pg_backend_pid()');
