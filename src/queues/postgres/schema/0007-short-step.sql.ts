@@ -46,8 +46,8 @@ DECLARE
   v_void text;
   j record;
 BEGIN`,
-  // 1. Take the locks of `job_step`, and read the head. Decline a queue that needs a rule which this function lacks. The
-  // general step also reports each error, such as a restore.
+  // 1. Take the locks of `job_step`, and read the head. Decline a queue that needs a rule which this function lacks.
+  // The general step also reports each error, such as a restore.
   `
   v_void := pg_advisory_xact_lock(job_lock_id(p_client))::text || pg_advisory_xact_lock(job_lock_id(p_key));
   SELECT q AS head, r.number, clock_us() / 1000 AS clock, pg_snapshot_xmin(pg_current_snapshot()) AS oldest_open,
