@@ -11,10 +11,11 @@ import { inNewDatabase } from './jobs.benchmark.js';
 
 const COMMIT_MS = 3;
 
-type ModuleName = 'MmmqModule' | 'LocalModule';
+/** `batch` is `MmmqModule` with that option. */
+type Variant = 'MmmqModule' | 'LocalModule' | 'batch';
 
 export interface ListenerInput {
-  readonly module: ModuleName;
+  readonly variant: Variant;
   readonly store: { readonly dir: string } | { readonly url: string };
 }
 
@@ -27,29 +28,27 @@ export interface ListenerCalls {
 export function defaultListener(subjects: readonly Subject[]): Benchmark {
   return {
     name: 'default-listener',
-    description: 'an empty listener without options handles the backlog of one topic',
+    description: 'an empty listener handles the backlog of one topic',
 
     async measure(bench) {
-      const compare = (
-        title: string,
-        rate: (module: ModuleName) => Promise<number>,
-      ): Promise<Record<ModuleName, Series>> =>
+      const compare = (title: string, rate: (variant: Variant) => Promise<number>): Promise<Record<Variant, Series>> =>
         interleaved(bench.scale.rounds, title, {
           MmmqModule: () => rate('MmmqModule'),
           LocalModule: () => rate('LocalModule'),
+          batch: () => rate('batch'),
         });
-      const files = await compare('files', async (module) =>
-        rateOf(bench, { module, store: { dir: await bench.directory() } }),
+      const files = await compare('files', async (variant) =>
+        rateOf(bench, { variant, store: { dir: await bench.directory() } }),
       );
       const port = subjects.find(({ peer }) => peer === 'PostgreSQL')?.endpoint.port;
       const onPostgres = `PostgreSQL, ${COMMIT_MS} ms commit`;
       const postgres =
         port === undefined
           ? undefined
-          : await compare(onPostgres, (module) =>
+          : await compare(onPostgres, (variant) =>
               inNewDatabase(port, async (url) => {
                 await delayCommits(url, COMMIT_MS);
-                return rateOf(bench, { module, store: { url } });
+                return rateOf(bench, { variant, store: { url } });
               }),
             );
       const stores = [
@@ -59,8 +58,8 @@ export function defaultListener(subjects: readonly Subject[]): Benchmark {
       return {
         tables: [
           {
-            columns: ['messages/s', 'MmmqModule', 'LocalModule'],
-            rows: stores.map(({ name, rates }) => [name, rates?.MmmqModule, rates?.LocalModule]),
+            columns: ['messages/s', 'MmmqModule', 'LocalModule', 'MmmqModule with batch'],
+            rows: stores.map(({ name, rates }) => [name, rates?.MmmqModule, rates?.LocalModule, rates?.batch]),
           },
         ],
         targets: stores.map(({ name, rates, atLeast }) => ({

@@ -16,26 +16,39 @@ const { MessageListener, MmmqModule, Producer } = (await import(join(PACKAGE_DIS
 const { LocalModule } = (await import(join(PACKAGE_DIST, 'local/index.js'))) as Local;
 
 const TOPIC = 'bench';
+const DELIVERY_BATCH = 100;
+/** The warm-up ends early at this share of the backlog, so that a fast listener has some left to measure. */
+const WARM_UP_SHARE = 0.25;
 const BATCH = Array.from({ length: 500 }, () => ({ topic: TOPIC, content: DATA }));
 
-const { module, store } = programInput<ListenerInput>();
+const { variant, store } = programInput<ListenerInput>();
 const localOptions =
   'dir' in store ? { storage: { rootDir: store.dir } } : ({ engine: 'postgres', postgres: store } as const);
 const mmmq =
-  module === 'MmmqModule'
-    ? MmmqModule.forRoot({ store: 'dir' in store ? store.dir : store.url })
-    : LocalModule.forRoot(localOptions);
+  variant === 'LocalModule'
+    ? LocalModule.forRoot(localOptions)
+    : MmmqModule.forRoot({
+        store: 'dir' in store ? store.dir : store.url,
+        ...(variant === 'batch' && { events: { delivery: { batch: { maxMessages: DELIVERY_BATCH } } } }),
+      });
 
 let onFilled!: () => void;
 const filled = new Promise<void>((resolve) => (onFilled = resolve));
 let handled = 0;
+let goal: { readonly count: number; readonly resolve: () => void } | undefined;
 
 class Listener {
   @MessageListener(TOPIC, { name: 'bench' })
   async handle(): Promise<void> {
     await filled;
     handled += 1;
+    if (handled === goal?.count) goal.resolve();
   }
+}
+
+/** Resolves when the listener has handled `count` messages in all, or after `ms`. */
+function untilHandled(count: number, ms: number): Promise<void> {
+  return Promise.race([new Promise<void>((resolve) => (goal = { count, resolve })), setTimeout(ms)]);
 }
 
 @Module({ imports: [mmmq], providers: [Listener] })
@@ -47,10 +60,9 @@ serveCalls<ListenerCalls>({
   async rate(count, warmUpMs, measureMs) {
     for (let stored = 0; stored < count; stored += BATCH.length) await producer.produceBatch(BATCH);
     onFilled();
-    await setTimeout(warmUpMs);
+    await untilHandled(count * WARM_UP_SHARE, warmUpMs);
     const [before, startMs] = [handled, machineMs()];
-    await setTimeout(measureMs);
-    if (handled >= count) throw new Error(`the backlog of ${count} messages did not last for the measurement`);
+    await untilHandled(count, measureMs);
     return ((handled - before) / (machineMs() - startMs)) * 1_000;
   },
 });
