@@ -159,4 +159,21 @@ describe('a store whose index has no room on the disk', () => {
     expect([await store.call('count', QUEUE, ['waiting']), peakBytes < HEAP_BYTES / 2]).toEqual([[0], true]);
     await add(1_000);
   });
+
+  it('opens after it has changed more jobs than its heap holds, while some new jobs have not fitted', async () => {
+    const log = new ScriptedLog();
+    const restart = await open({ minFreeBytes: 4_000_000 }, log);
+    await add(3_000);
+    log.free = 3_000_000;
+    await add(300, () => ({ delay: HOUR_MS }));
+    for (let from = 1; from <= 3_000; from += 50)
+      await Promise.all(times(50, (n) => store.work('updateProgress', QUEUE, String(from + n), '1')));
+    // Rows are saved between two reads, whose size follows the heap of the process and not that of this store.
+    const read = log.read.bind(log);
+    log.read = (offset, limits) => read(offset, { ...limits, maxCount: 10 });
+    for (let restarts = 0; restarts < 2; restarts += 1) {
+      await restart();
+      expect(await store.call('count', QUEUE, ['waiting', 'delayed'])).toEqual([3_000, 300]);
+    }
+  });
 });

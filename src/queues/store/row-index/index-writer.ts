@@ -120,7 +120,9 @@ export class IndexWriter {
       const isRoundOver = nextGeneration > round.generation;
       const complete = nextGeneration === Infinity ? mark : isRoundOver ? round.mark : index.checkpoint?.complete;
       const { seq, eventMs } = state;
-      const lastRecord = [offset, crc32(payload)] as const;
+      // A start replays from where the index is complete. Until it has caught up, the index has rows of later records.
+      const stored = index.checkpoint?.lastRecord;
+      const lastRecord = stored !== undefined && stored[0] > offset ? stored : ([offset, crc32(payload)] as const);
       const checkpoint = { complete: complete ?? null, lastRecord, seq, eventMs };
       let isWritten = index.write(changes, checkpoint, roomBytes);
       const freedBytes = isWritten || only === undefined ? 0 : (this.spare?.release() ?? 0);

@@ -225,10 +225,7 @@ export class StateKeeper {
     replay.state.seq = checkpoint.seq;
     replay.state.eventMs = checkpoint.eventMs;
     replay.state.restore(index, cacheBytes, () => this.#assertFits(replay.state));
-    // The replay starts where the index is complete, but the index may also have rows from later records, up to
-    // `offset`. A save before that point would give the checkpoint too early a last record. So nothing is saved until
-    // the replay has passed it.
-    await this.#read(replay, offset);
+    await this.#read(replay);
     if (index.damage !== undefined) return index.damage;
     this.replay = replay;
     if (!isSmall)
@@ -249,7 +246,7 @@ export class StateKeeper {
       this.#writer.replacedBytes = this.#settings === undefined ? 0 : indexFileBytes(this.#settings.directory);
       this.#dropIndex(this.#settings);
       const replay = new Replay(log, logger);
-      await this.#read(replay, 0).finally(() => (this.#writer.replacedBytes = 0));
+      await this.#read(replay).finally(() => (this.#writer.replacedBytes = 0));
       const damage = replay.state.index?.damage;
       if (damage === undefined) {
         this.replay = replay;
@@ -261,10 +258,10 @@ export class StateKeeper {
   }
 
   /** Replays the log in bounded memory. It ends early if the index fails. */
-  async #read(replay: Replay, firstSavedOffset: number): Promise<void> {
+  async #read(replay: Replay): Promise<void> {
     const { state } = replay;
     const afterRead = async (): Promise<boolean> => {
-      while ((replay.lastRecord?.offset ?? -1) >= firstSavedOffset && this.#isDue(replay)) {
+      while (this.#isDue(replay)) {
         await this.#saveStep(replay);
         await nextTurn();
       }
