@@ -20,6 +20,8 @@ export interface EngineStore {
   crash(engine: Engine): void | Promise<void>;
   /** Another node beside the running one. */
   peer?(): Engine;
+  /** Resolves when both nodes are in the dispatcher's group, if that can happen after one has got a claim. */
+  untilBothJoined?(dispatcher: string): Promise<void>;
   /** Makes the engine ask for a claim back. */
   revoke?(dispatcher: string, topic: string): void | Promise<void>;
   /** Ends a claim without waiting for its holder. */

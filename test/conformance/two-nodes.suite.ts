@@ -45,6 +45,7 @@ export function describeTwoNodes(subject: EngineUnderTest, firstNode: () => Firs
     /** Both nodes join. Returns the claims of the node that got the topic, and those of the other. */
     async function contested(): Promise<{ holder: Joined; all: () => Claim[] }> {
       const members = [await joined(engine), await joined(peer)];
+      await store.untilBothJoined?.('d');
       const all = (): Claim[] => members.flatMap(({ claims }) => claims).filter((claim) => claim.isHeld());
       await until(() => {
         // An engine may move the claim when the second node joins.

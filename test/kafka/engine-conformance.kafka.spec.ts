@@ -10,10 +10,12 @@ import type { KafkaTransport } from '../../src/kafka/protocol/index.js';
 import { KafkaCluster } from '../kafka-cluster/index.js';
 import { chosenKafka, openTransport } from './support/raw-client.js';
 import { kafkaEngine, kafkaOptionsOf, newNamespace, SHORT_SESSIONS } from '../support/kafka-engine.js';
+import { until } from '../support/until.js';
 import { describeEngine } from '../conformance/engine.suite.js';
 
 /** Produce, Fetch, ListOffsets and OffsetForLeaderEpoch. */
 const LOG_REQUESTS = [0, 1, 2, 23];
+const WAIT_LIMIT_MS = 60_000;
 
 let kafka: KafkaCluster;
 let transport: KafkaTransport;
@@ -31,7 +33,7 @@ afterAll(async () => {
 describeEngine({
   name: 'Kafka',
   isShared: true,
-  waitLimitMs: 60_000,
+  waitLimitMs: WAIT_LIMIT_MS,
   divergences: ['a restore of the partition'],
   async newStore() {
     const namespace = newNamespace();
@@ -76,6 +78,12 @@ describeEngine({
             await group.send(leaveGroupRequest(groupId, memberId));
         }
       },
+      // If the second node joined together with the older one below, it could get the topic without a revocation.
+      untilBothJoined: (dispatcher) =>
+        until(async () => {
+          const { state, members } = await new GroupCoordinator(transport, groupOf(dispatcher)).describe();
+          return state === 'Stable' && members.length === 2;
+        }, WAIT_LIMIT_MS),
       // With a node of an older version in the group, a rebalance revokes every claim.
       async revoke(dispatcher) {
         const held = claims.filter((claim) => claim.isHeld());
