@@ -159,6 +159,24 @@ describe("a publish in the application's transaction", () => {
     expect(await sql(url, `SELECT by = changed_by FROM ${schema}.deletions, ${schema}.heads`)).toEqual([[true]]);
   });
 
+  it('does not wait for a locked topic, whose messages keep their order', async () => {
+    const { app, publisher } = await start();
+    await app.get(TopicQueueService).append(messageOf({ topic: 'locked', content: 0 }));
+    const locker = await begin();
+    await locker.query(`SELECT FROM ${schema}.heads FOR UPDATE`);
+    for (const content of [1, 2, 3]) {
+      await commit(publisher, { topic: 'locked', content }, { topic: 't', content });
+      await untilTrue(async () => (await contents()).length === content);
+    }
+    // The first append has not timed out, which would also have let the other topic go on.
+    const waiting = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
+    expect([(await sql(url, waiting)).length, await contents('locked')]).toEqual([1, [0]]);
+    await locker.query('ROLLBACK');
+    await untilDrained();
+
+    expect(await contents('locked')).toEqual([0, 1, 2, 3]);
+  });
+
   it('shares the id window, and keeps a conflicting message for an operator', async () => {
     const { app, publisher } = await start();
     await app.get(TopicQueueService).append(messageOf({ topic: 't', id: 'a', content: 1 }));

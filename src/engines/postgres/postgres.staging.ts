@@ -1,4 +1,4 @@
-import { Loop } from '../../common/async/index.js';
+import { endsWithin, Loop } from '../../common/async/index.js';
 import {
   KnownServer,
   MarkedTransaction,
@@ -31,6 +31,10 @@ const RETRY_MS = 1000;
 /** The feed wakes the loop earlier if there is work. */
 const IDLE_MS = 60_000;
 const PASS = { count: 1000, bytes: 8 * 1024 * 1024 };
+/** A topic may be locked. So after this time, the next pass begins without the queues that are still busy. */
+const PASS_WAIT_MS = 100;
+/** Busy queues hold their messages in memory. No further rows are read while they have as many as this many passes. */
+const MAX_BUSY_PASSES = 4;
 
 /** The messages of one queue keep their order. A topic's delayed messages have a queue of their own. */
 const QUEUE = "concat(topic, CASE WHEN is_delayed THEN ' (delayed)' END)";
@@ -60,6 +64,14 @@ interface Waiting<M> extends StagedRow {
   readonly message: M;
 }
 
+/** The rows of one queue that a pass has read. */
+interface Publish {
+  readonly rows: readonly StagedRow[];
+  /** Never rejects. */
+  readonly ended: Promise<void>;
+  outcomes?: readonly PromiseSettledResult<unknown>[];
+}
+
 /**
  * Messages in the application's transaction. An offset would need the topic's lock until the commit, so they wait in
  * the table `staged`, and one node publishes them afterwards. The append deletes the rows in its own transaction.
@@ -70,6 +82,8 @@ export class PostgresStaging implements Staging {
   private leadership: Leadership | undefined;
   /** When each failing queue is tried again. */
   private readonly retryAtMs = new Map<string, number>();
+  /** The queues whose rows are being published or settled. No pass reads further rows of them, to keep their order. */
+  private readonly busy = new Map<string, Publish>();
   private readonly server = new KnownServer((text) => this.context.database.query(text));
   /** The incarnation in which {@link server} was last read. */
   private incarnation: string | undefined;
@@ -147,6 +161,9 @@ export class PostgresStaging implements Staging {
     const { loop } = this;
     this.loop = undefined;
     await loop?.stop();
+    await Promise.all(Array.from(this.busy.values(), ({ ended }) => ended));
+    // A row that stays is published again, which its id makes harmless.
+    await this.settleEnded().catch(() => undefined);
     await (await this.membership)?.leave();
     this.membership = undefined;
   }
@@ -158,64 +175,93 @@ export class PostgresStaging implements Staging {
   }
 
   private async pass<M extends CommittedMessage>(publisher: StagedPublisher<M>): Promise<number> {
-    if (this.leadership?.isHeld() !== true) return IDLE_MS;
+    await this.settleEnded();
+    if (this.leadership?.isHeld() !== true || this.isFull) return IDLE_MS;
     const { database } = this.context;
     const paused = [...this.retryAtMs].filter(([, atMs]) => atMs > performance.now()).map(([queue]) => queue);
+    const skipped = textArray([...paused, ...this.busy.keys()]);
     const assertCurrent = database.pin();
-    const rows = await database.query(NEXT_ROWS, [textArray(paused), this.context.stagedFloor.id], PASS);
-    const waiting: Waiting<M>[] = [];
+    const rows = await database.query(NEXT_ROWS, [skipped, this.context.stagedFloor.id], PASS);
+    const queues = new Map<string, Waiting<M>[]>();
     for (const [rowId, queue, topic, isDelayed, hex] of rows as [string, string, string, string, string][]) {
       const row = { rowId, queue, topic, isDelayed: isDelayed === 't', body: Buffer.from(hex, 'hex'), assertCurrent };
       try {
-        waiting.push({ ...row, message: publisher.parse(row.body) });
+        const message = publisher.parse(row.body);
+        if (!queues.has(queue)) queues.set(queue, []);
+        queues.get(queue)?.push({ ...row, message });
       } catch (error) {
         await this.reject(row, error);
       }
     }
-    if (waiting.length > 0) await this.settle(waiting, await this.publish(publisher, waiting));
-    return rows.length > 0 ? 0 : IDLE_MS;
+    if (rows.length === 0) return IDLE_MS;
+    await endsWithin(Promise.all(Array.from(queues, (entry) => this.begin(publisher, ...entry))), PASS_WAIT_MS);
+    return 0;
+  }
+
+  private get isFull(): boolean {
+    const rows = [...this.busy.values()].flatMap((publish) => publish.rows);
+    const bytes = rows.reduce((sum, { body }) => sum + body.length, 0);
+    return rows.length >= MAX_BUSY_PASSES * PASS.count || bytes >= MAX_BUSY_PASSES * PASS.bytes;
+  }
+
+  /** Publishes the rows of one queue. The next pass after that settles them. */
+  private begin<M extends CommittedMessage>(
+    publisher: StagedPublisher<M>,
+    queue: string,
+    rows: readonly Waiting<M>[],
+  ): Promise<void> {
+    const run = async (): Promise<void> => {
+      const rejectAll = (reason: unknown): PromiseRejectedResult[] => rows.map(() => ({ status: 'rejected', reason }));
+      const outcomes = await this.publish(publisher, rows).catch(rejectAll);
+      publish.outcomes = outcomes;
+      this.loop?.wake();
+    };
+    const publish: Publish = { rows, ended: run() };
+    this.busy.set(queue, publish);
+    return publish.ended;
   }
 
   private async publish<M extends CommittedMessage>(
     publisher: StagedPublisher<M>,
     waiting: readonly Waiting<M>[],
   ): Promise<readonly PromiseSettledResult<unknown>[]> {
-    const { staged } = this.context;
-    for (const { rowId, isDelayed, message, assertCurrent } of waiting) {
-      if (isDelayed) continue;
-      const rows = staged.get(message.topic) ?? new StagedRows(assertCurrent);
-      rows.add(message.id, rowId);
-      staged.set(message.topic, rows);
-    }
+    const messages = waiting.map(({ message }) => message);
+    const { topic, isDelayed, assertCurrent } = waiting[0] as Waiting<M>;
+    if (isDelayed) return publisher.publish(messages);
+    const rows = new StagedRows(assertCurrent);
+    for (const { message, rowId } of waiting) rows.add(message.id, rowId);
+    this.context.staged.set(topic, rows);
     try {
-      return await publisher.publish(waiting.map(({ message }) => message));
+      return await publisher.publish(messages);
     } finally {
-      staged.clear();
+      this.context.staged.delete(topic);
     }
   }
 
   /** Deletes the rows that no append has deleted: duplicates and delayed messages. Their ids make a repeat harmless. */
-  private async settle(
-    waiting: readonly Waiting<unknown>[],
-    outcomes: readonly PromiseSettledResult<unknown>[],
-  ): Promise<void> {
-    const done: string[] = [];
-    for (const [index, outcome] of outcomes.entries()) {
-      const row = waiting[index] as StagedRow;
-      const { rowId, queue } = row;
-      if (outcome.status === 'fulfilled') {
-        done.push(rowId);
-        this.retryAtMs.delete(queue);
-      } else if ((outcome.reason as Partial<MmmqError>).code === ErrorCode.REFUSED) {
-        await this.reject(row, outcome.reason);
-      } else {
-        if (!this.retryAtMs.has(queue))
-          this.context.logger.warn(`committed messages for ${queue} must wait: ${errorMessage(outcome.reason)}`);
-        this.retryAtMs.set(queue, performance.now() + RETRY_MS);
+  private async settleEnded(): Promise<void> {
+    const ended = [...this.busy].filter(([, { outcomes }]) => outcomes !== undefined);
+    if (ended.length === 0) return;
+    // Only a pass reads rows, and it waits for this.
+    for (const [queue] of ended) this.busy.delete(queue);
+    const done: StagedRow[] = [];
+    for (const [queue, { rows, outcomes = [] }] of ended)
+      for (const [index, outcome] of outcomes.entries()) {
+        const row = rows[index] as StagedRow;
+        if (outcome.status === 'fulfilled') {
+          done.push(row);
+          this.retryAtMs.delete(queue);
+        } else if ((outcome.reason as Partial<MmmqError>).code === ErrorCode.REFUSED) {
+          await this.reject(row, outcome.reason);
+        } else {
+          if (!this.retryAtMs.has(queue))
+            this.context.logger.warn(`committed messages for ${queue} must wait: ${errorMessage(outcome.reason)}`);
+          this.retryAtMs.set(queue, performance.now() + RETRY_MS);
+        }
       }
-    }
-    waiting[0]?.assertCurrent();
-    await this.context.database.query('DELETE FROM staged WHERE id = ANY ($1)', [textArray(done)]);
+    for (const { assertCurrent } of done) assertCurrent();
+    const rowIds = textArray(done.map(({ rowId }) => rowId));
+    await this.context.database.query('DELETE FROM staged WHERE id = ANY ($1)', [rowIds]);
   }
 
   /** The transaction has committed, so the row is kept for an operator. */
