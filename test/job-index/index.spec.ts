@@ -148,6 +148,23 @@ describe('the index of job queues', () => {
     await expectRebuilt(await open(log, index), 'compacted without it');
   });
 
+  it('begins its rebuild again if a trim that was in flight ends meanwhile', async () => {
+    const [log, index] = await filled(100);
+    const store = await open(log, index);
+    await store.call('drain', QUEUE, true);
+    const end = log.nextOffset;
+    await add(store, 3);
+    const read = log.read.bind(log);
+    log.read = async (...args) => {
+      log.read = read;
+      await log.trim(end);
+      return read(...args);
+    };
+    store.store.state.index.reportDamage('a read has failed');
+
+    expect([await waitingIn(store), log.firstOffset]).toEqual([3, end]);
+  });
+
   it('does not let an add replace a job that it has failed to read', async () => {
     const store = await open(new ScriptedLog(), new TinyIndex(500));
     await add(store, 1_000, (n) => ({ id: `job ${n}` }));

@@ -239,14 +239,12 @@ export class StateKeeper {
 
   /** @param problem what is wrong with the index that exists */
   async #rebuild(problem: string | undefined): Promise<void> {
-    const { log, logger } = this.options;
+    const { logger } = this.options;
     if (problem !== undefined)
       logger.warn(`rebuilding the index of the job queues from their log, since ${problem}; no job is lost`);
     for (;;) {
       this.#writer.replacedBytes = this.#settings === undefined ? 0 : indexFileBytes(this.#settings.directory);
-      this.#dropIndex(this.#settings);
-      const replay = new Replay(log, logger);
-      await this.#read(replay).finally(() => (this.#writer.replacedBytes = 0));
+      const replay = await this.#replayAll().finally(() => (this.#writer.replacedBytes = 0));
       const damage = replay.state.index?.damage;
       if (damage === undefined) {
         this.replay = replay;
@@ -254,6 +252,22 @@ export class StateKeeper {
       }
       this.#dropIndex(this.#settings);
       this.#giveUp(damage);
+    }
+  }
+
+  /** Replaces the index. A compaction's trim may be in flight when this begins, and the replay then begins again. */
+  async #replayAll(): Promise<Replay> {
+    const { log, logger } = this.options;
+    for (;;) {
+      this.#dropIndex(this.#settings);
+      const { firstOffset } = log;
+      const replay = new Replay(log, logger);
+      try {
+        await this.#read(replay);
+        return replay;
+      } catch (error) {
+        if (!isTrimmed(error) || log.firstOffset === firstOffset) throw error;
+      }
     }
   }
 
