@@ -27,7 +27,10 @@ const cli = ({ url }: MemoryNode, args: string) =>
 const scrape = async ({ url }: MemoryNode): Promise<string> => (await fetch(`${url}/metrics`)).text();
 
 function explode(): never {
-  throw new Error('no such mailbox');
+  const error = new Error('no such mailbox');
+  // Jest keeps 100 frames, and the last ones depend on what has woken the dispatcher.
+  error.stack = error.stack.split('\n').slice(0, 3).join('\n');
+  throw error;
 }
 
 describe('an operator sees', () => {
