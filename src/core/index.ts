@@ -56,7 +56,7 @@ export { errorMessage, errorStack } from './error-text.js';
 export { ENTRY_HEADER_BYTES, MESSAGE_MAX_BYTES, GROUP_COMMIT_MAX_BYTES } from './format-limits.js';
 export { Host, WebProtocol } from './host.js';
 export { JOB_STREAM_HEADER, JOB_STREAM_TYPE } from './job-stream.js';
-export { entriesAt, READ_LIMITS, readNewest } from './log-reads.js';
+export { entriesAt, READ_LIMITS } from './log-reads.js';
 export {
   conflictError,
   ErrorCode,

@@ -1,29 +1,9 @@
-import type { LogEntry, ReadLimits, TopicLog } from './engine.port.js';
+import type { LogEntry, TopicLog } from './engine.port.js';
 
 /** The size of one read of an internal log. */
 export const READ_LIMITS = { maxCount: 1000, maxBytes: 256 * 1024 };
 /** Records at most this far apart are fetched with one read. */
 const MAX_READ_GAP = 16;
-
-/**
- * Reads from a copy of a log's newest entries.
- * @param entries consecutive
- * @returns undefined unless they include all from `from` to the log's `nextOffset`
- */
-export function readNewest(
-  entries: readonly LogEntry[],
-  from: number,
-  nextOffset: number,
-  { maxCount, maxBytes }: ReadLimits,
-): LogEntry[] | undefined {
-  const start = entries.length - (nextOffset - from);
-  if (entries[start]?.offset !== from) return undefined;
-  let bytes = 0;
-  return entries.slice(start, start + Math.max(1, maxCount)).filter(({ payload }, index) => {
-    bytes += payload?.length ?? 0;
-    return index === 0 || bytes <= maxBytes;
-  });
-}
 
 /** Reads the entries at ascending offsets, with one read for those that are close together. */
 export async function entriesAt(

@@ -31,7 +31,6 @@ const SLOW_ON_FILES = [
 /** Nodes on one directory wait for each other's polls, which is too slow for the quick lane. */
 const SHARED_DIRECTORY = [
   'src/engines/directory/directory-engine.spec.ts',
-  'src/engines/directory/pushed-entries.spec.ts',
   'test/conformance/directory.conformance.spec.ts',
 ];
 
@@ -162,7 +161,7 @@ export const LANES = {
   e2e: {
     include: [
       'test/e2e/',
-      ...specs('counts/direct-route', 'counts/reads'),
+      ...specs('counts/direct-route'),
       ...SHARED_DIRECTORY,
       ...NEED_BUILD,
       ...SLOW_UNITS,

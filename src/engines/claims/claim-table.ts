@@ -105,14 +105,11 @@ export class ClaimTable {
   /** @param order `fewest` spreads claims. `turns` is for tests: the first member gets all, and then the next. */
   constructor(private readonly order: 'fewest' | 'turns') {}
 
-  /** The serials of the node's claims on the topic. */
-  serialsOn(participant: Participant, topic: string): number[] {
-    const serials: number[] = [];
-    for (const { grants } of this.#groups.values()) {
-      const grant = grants.get(topic);
-      if (grant?.member.participant === participant) serials.push(grant.serial);
-    }
-    return serials;
+  /** Whether the node has a claim on the topic. */
+  holds(participant: Participant, topic: string): boolean {
+    for (const { grants } of this.#groups.values())
+      if (grants.get(topic)?.member.participant === participant) return true;
+    return false;
   }
 
   /** The suspects if all nodes die now. */

@@ -38,7 +38,6 @@ export interface ClaimStorage {
   load(claim: HeldClaim): Promise<Checkpoint>;
   /** @returns true if it has left the checkpoint unsynced */
   commit(claim: HeldClaim, checkpoint: Checkpoint, maySkipSync: boolean): Promise<boolean | void>;
-  onEnd?(claim: HeldClaim): void;
 }
 
 /** What a node tells a new table. */
@@ -125,7 +124,7 @@ export class NodeClaims implements ParticipantEvents {
 
   revoke(serial: number, hasEnded: boolean): void {
     const claim = this.#claims.get(serial);
-    if (hasEnded) this.#end(serial);
+    if (hasEnded) this.#claims.delete(serial);
     claim?.revoked.end();
   }
 
@@ -134,7 +133,7 @@ export class NodeClaims implements ParticipantEvents {
   }
 
   release({ serial, offer, topic, revoked }: HeldClaim): void {
-    if (!this.#end(serial)) return;
+    if (!this.#claims.delete(serial)) return;
     if (!revoked.aborted) offer.declined.add(topic);
     this.table.release(serial);
   }
@@ -169,13 +168,6 @@ export class NodeClaims implements ParticipantEvents {
     this.pauseDeliveries(false);
   }
 
-  /** @returns false if the claim had already ended */
-  #end(serial: number): boolean {
-    const claim = this.#claims.get(serial);
-    if (claim !== undefined) this.storage.onEnd?.(claim);
-    return this.#claims.delete(serial);
-  }
-
   #hasOffered(group: string): boolean {
     return [...this.#offers.values()].some((offer) => offer.group === group);
   }
@@ -189,7 +181,7 @@ export class NodeClaims implements ParticipantEvents {
 
   async #leave(id: number): Promise<void> {
     if (!this.#offers.delete(id)) return;
-    for (const [serial, { offer }] of this.#claims) if (offer.id === id) this.#end(serial);
+    for (const [serial, { offer }] of this.#claims) if (offer.id === id) this.#claims.delete(serial);
     await this.table.leave(id);
   }
 }

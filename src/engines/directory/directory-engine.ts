@@ -26,7 +26,6 @@ import { isWrittenByOwner } from './engine-server.js';
 import { MirroredControl, MirroredLog, type MirroringNode } from './mirrors.js';
 import { type ConnectionDependencies, OwnerConnection } from './owner-connection.js';
 import { type Access, type Call, type Extent, PROTOCOL } from './protocol.js';
-import { PushedEntries } from './pushed-entries.js';
 
 /** The owner keeps the responses that a blocked node does not read, so a node has only this many reads in flight. */
 const MAX_REMOTE_READS = 16;
@@ -70,11 +69,9 @@ export class DirectoryEngine implements Engine {
     const onError = (error: unknown): void => logger.error(`a listener of the engine failed: ${errorMessage(error)}`);
     const call: Call = (name, ...args) => this.#connection.call(name, ...args);
     const reads = new Semaphore(MAX_REMOTE_READS);
-    const pushed = new PushedEntries();
     this.#node = {
       isShared: access === 'guest',
       call,
-      pushed,
       read: (...args) => (this.#connection.isDirect ? call('read', ...args) : reads.run(() => call('read', ...args))),
       logger,
     };
@@ -93,12 +90,10 @@ export class DirectoryEngine implements Engine {
       {
         logOf: (topic) => this.#logs.get(topic) as TopicLog,
         load: ({ serial }) => call('load', serial),
-        commit: ({ serial, topic }, checkpoint, maySkipSync) => {
+        commit: ({ serial }, checkpoint, maySkipSync) => {
           assertCheckpoint(checkpoint);
-          pushed.advance(topic, serial, checkpoint.nextOffset);
           return maySkipSync ? call('commit', serial, checkpoint, true) : call('commit', serial, checkpoint);
         },
-        onEnd: ({ serial, topic }) => pushed.advance(topic, serial, Infinity),
       },
       logger,
       lease,
@@ -108,19 +103,12 @@ export class DirectoryEngine implements Engine {
     const id = `${host}-${process.pid}-${randomBytes(3).toString('hex')}`;
     // A guest has no claim to lose, and an answer would keep it from ever being idle.
     const answersProbes = access !== 'guest';
-    const hello = { protocol: PROTOCOL, id, host, startedAtMs: Date.now(), access, pid: process.pid };
     this.#connection = new OwnerConnection(deps, storage, {
-      hello: { ...hello, answersProbes, wantsEntries: true },
+      hello: { protocol: PROTOCOL, id, host, startedAtMs: Date.now(), access, pid: process.pid, answersProbes },
       events: {
         share: () => this.#share(),
         welcome: (logs, entries) => this.#welcome(logs, entries),
         log: (name, extent) => this.#update(name, extent),
-        entries: (name, extent, payloads, serials) => {
-          // The owner may not know yet that a claim has ended.
-          const held = serials.filter((serial) => claims.has(serial));
-          pushed.add(name, extent.nextOffset - payloads.length, payloads, held);
-          this.#update(name, extent);
-        },
         control: (key, entry) => this.control.update(key, entry),
         grant: (...args) => claims.grant(...args),
         revoke: (...args) => claims.revoke(...args),
@@ -252,8 +240,6 @@ export class DirectoryEngine implements Engine {
   }
 
   #welcome(logs: readonly (readonly [string, Extent])[], entries: readonly ControlEntry[]): void {
-    // The new owner's files decide what a log holds.
-    this.#node.pushed.clear();
     const ends = new Map(logs.map(([name, { nextOffset }]) => [name, nextOffset]));
     const lost = [...this.#logs.values()].find(
       ({ topic, nextOffset }) => !isWrittenByOwner(topic) && (ends.get(topic) ?? 0) < nextOffset,

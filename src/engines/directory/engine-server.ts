@@ -22,7 +22,6 @@ export interface Session {
 
 interface Node extends KnownNode {
   readonly events: NodeEvents;
-  readonly getsEntries: boolean;
   hasResumed: boolean;
 }
 
@@ -84,9 +83,7 @@ export class EngineServer {
     participant.events = events;
     participant.probe = isRemote && hello.answersProbes === true ? () => events.probe() : undefined;
     table.hear(participant);
-    // A node in this thread reads without a round trip.
-    const getsEntries = isRemote && hello.wantsEntries === true;
-    const node: Node = { hello, events, participant, getsEntries, hasResumed: false };
+    const node: Node = { hello, events, participant, hasResumed: false };
     this.#nodes.add(node);
     if (this.#nodes.size > 1) for (const each of this.#nodes) each.events.share();
     if (isRemote) this.#startTicks();
@@ -192,7 +189,7 @@ export class EngineServer {
     const log = new ServedLog(file, this.#ids);
     this.#logs.set(file.topic, log);
     this.#spellings.set(file.topic.toLowerCase(), file.topic);
-    if (!isWrittenByOwner(file.topic)) file.onArrival(() => this.#announceArrival(log));
+    if (!isWrittenByOwner(file.topic)) file.onArrival(() => this.#announceArrival(file));
     this.#announce(file);
     return log;
   }
@@ -202,15 +199,11 @@ export class EngineServer {
   }
 
   /** Waking every node for every message costs more than storing it, so only those that deliver it are told at once. */
-  #announceArrival(log: ServedLog): void {
-    const { file } = log;
+  #announceArrival(file: FileTopicLog): void {
     const { topic } = file;
     if (isInternalLog(topic)) return this.#announce(file);
-    for (const { events, participant, getsEntries } of this.#nodes) {
-      const serials = this.engine.claimTable.serialsOn(participant, topic);
-      if (getsEntries && serials.length > 0) events.entries(topic, file, log.arrived, serials);
-      else events.log(topic, file, serials.length === 0);
-    }
+    for (const { events, participant } of this.#nodes)
+      events.log(topic, file, !this.engine.claimTable.holds(participant, topic));
   }
 
   #log(name: string): ServedLog {

@@ -16,13 +16,11 @@ import {
   type TopicLog,
 } from '../../core/index.js';
 import type { Call, Extent } from './protocol.js';
-import type { PushedEntries } from './pushed-entries.js';
 
 /** What the logs of one node share. */
 export interface MirroringNode {
   readonly isShared: boolean;
   readonly call: Call;
-  readonly pushed: PushedEntries;
   read(name: string, offset: number, limits: ReadLimits): Promise<readonly LogEntry[]>;
   readonly logger: { error(message: string): void };
 }
@@ -59,7 +57,6 @@ export class MirroredLog implements TopicLog {
 
   update(extent: Extent): void {
     this.extent = extent;
-    this.node.pushed.dropBelow(this.topic, extent.firstOffset);
     if (extent.nextOffset <= this.#announcedTo) return;
     this.#announcedTo = extent.nextOffset;
     for (const listener of this.#listeners ?? []) {
@@ -84,8 +81,7 @@ export class MirroredLog implements TopicLog {
   }
 
   read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
-    const entries = this.node.pushed.read(this.topic, offset, this.nextOffset, limits);
-    return entries === undefined ? this.node.read(this.topic, offset, limits) : Promise.resolve(entries);
+    return this.node.read(this.topic, offset, limits);
   }
 
   tailOffset(maxCount: number, maxBytes: number): Promise<number> {

@@ -43,10 +43,9 @@ export interface Hello {
   readonly host: string;
   readonly startedAtMs: number;
   readonly access: Access;
-  /** Version 0.4.0 sends none of these. */
+  /** Version 0.4.0 sends neither of these. */
   readonly pid?: number;
   readonly answersProbes?: boolean;
-  readonly wantsEntries?: boolean;
 }
 
 /** The response to {@link Hello}. */
@@ -107,12 +106,6 @@ export interface NodeEvents extends ParticipantEvents {
   welcome(logs: readonly (readonly [string, Extent])[], entries: readonly ControlEntry[]): void;
   /** @param canWait whether the node may learn of it a few milliseconds later */
   log(name: string, extent: Extent, canWait?: boolean): void;
-  /**
-   * Replaces `log` after an append to a topic that the node delivers. See {@link Hello.wantsEntries}.
-   * @param payloads the log's last entries, which are valid only during the call
-   * @param serials the node's claims on the topic
-   */
-  entries(name: string, extent: Extent, payloads: readonly Payload[], serials: readonly number[]): void;
   control(key: string, entry: ControlEntry | undefined): void;
   /** Asks for any call, as a sign that the node's event loop runs. See {@link Hello.answersProbes}. */
   probe(): void;

@@ -16,8 +16,6 @@ import {
 
 /** The least time between two pushes of changes that can wait. */
 const PUSH_INTERVAL_MS = 20;
-/** A node reads a larger append itself. Its round trip costs little next to the bytes. */
-export const MAX_PUSHED_BYTES: number = 32 * 1024;
 
 /** Serves the node at the other end of a socket, until that closes. */
 export function serveNode(
@@ -83,15 +81,6 @@ class Outbox implements NodeEvents {
     this.#logs.set(name, extent);
     if (canWait) this.#flushInIntervals();
     else this.#flushSoon();
-  }
-
-  entries(name: string, extent: Extent, payloads: readonly Payload[], serials: readonly number[]): void {
-    const bytes = payloads.reduce((sum, { length }) => sum + length, 0);
-    if (bytes > MAX_PUSHED_BYTES || this.socket.writableNeedDrain) return this.log(name, extent);
-    // The payloads may change after their append, so they are copied to the socket now.
-    this.#events.push(['entries', name, copyOf(extent), payloads, serials]);
-    corkForTurn(this.socket);
-    this.#flush();
   }
 
   control(key: string, entry: ControlEntry | undefined): void {

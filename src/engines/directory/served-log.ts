@@ -57,17 +57,11 @@ interface Append {
 export class ServedLog {
   readonly #waiting: Append[] = [];
   #isWriting = false;
-  #inFlight: { readonly from: number; readonly payloads: readonly Payload[] } | undefined;
 
   constructor(
     readonly file: FileTopicLog,
     private readonly memory: IdMemory,
   ) {}
-
-  /** What the append in flight has stored durably. Those are the log's last entries. */
-  get arrived(): readonly Payload[] {
-    return this.#inFlight?.payloads.slice(0, this.file.nextOffset - this.#inFlight.from) ?? [];
-  }
 
   /** The appends that arrive during one group commit share the next. */
   append(payloads: readonly Payload[], check?: CheckedIds, options?: AppendOptions): Promise<AppendOutcome> {
@@ -83,15 +77,9 @@ export class ServedLog {
       const group = this.#nextGroup();
       const { payloads, check, options, resolve } = group[0] as Append;
       if (group.length > 1 || check !== undefined) await this.#store(group);
-      else resolve(await this.#append(payloads, options));
+      else resolve(await this.file.append(payloads, undefined, options));
     }
-    this.#inFlight = undefined;
     this.#isWriting = false;
-  }
-
-  #append(payloads: readonly Payload[], options: AppendOptions | undefined): Promise<AppendOutcome> {
-    this.#inFlight = { from: this.file.nextOffset, payloads };
-    return this.file.append(payloads, undefined, options);
   }
 
   #nextGroup(): Append[] {
@@ -135,7 +123,7 @@ export class ServedLog {
       };
       places.set(append, payloads.map(placeOf));
     }
-    const outcome = admitted.length === 0 ? { offsets: [] } : await this.#append(admitted, group[0]?.options);
+    const outcome = admitted.length === 0 ? { offsets: [] } : await file.append(admitted, undefined, group[0]?.options);
     for (const [id, place] of newIds) {
       const offset = outcome.offsets[place];
       if (offset !== undefined) memory.add(recent, id, offset);

@@ -1,4 +1,4 @@
-import { type LogEntry, type ReadLimits, readNewest } from '../../core/index.js';
+import type { LogEntry, ReadLimits } from '../../core/index.js';
 import { textArray } from './array-values.js';
 import { entriesOf } from './entries.js';
 import type { Row, Value } from './pipeline.js';
@@ -80,8 +80,15 @@ export class PolledEntries {
   }
 
   /** @returns what a read of the database would return, or undefined if not all of that is here */
-  read(log: FollowedLog, from: number, limits: ReadLimits): LogEntry[] | undefined {
-    return readNewest(this.tails.get(log)?.entries ?? [], from, log.nextOffset, limits);
+  read(log: FollowedLog, from: number, { maxCount, maxBytes }: ReadLimits): LogEntry[] | undefined {
+    const entries = this.tails.get(log)?.entries ?? [];
+    const start = entries.findIndex(({ offset }) => offset === from);
+    if (start < 0 || entries.at(-1)?.offset !== log.nextOffset - 1) return undefined;
+    let bytes = 0;
+    return entries.slice(start, start + Math.max(1, maxCount)).filter(({ payload }, index) => {
+      bytes += payload?.length ?? 0;
+      return index === 0 || bytes <= maxBytes;
+    });
   }
 }
 
