@@ -20,7 +20,7 @@ const SCRIPTS = {
   },
   postgres: { steps: ['postgres'], command: ['test/postgres/dist/postgres/main.js'] },
   crash: { steps: ['crash'], command: ['test/crash/dist/test/crash/main.js'] },
-  mutants: { steps: ['package', 'mutants'], command: ['test/mutants/dist/run.js'] },
+  mutants: { steps: ['package', 'crash', 'mutants'], command: ['test/mutants/dist/run.js'] },
 };
 
 /** npm passes SIGTERM only to its shell. Debian's shell then exits, and would leave the program running. */

@@ -1,6 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import ts from 'typescript';
 import { mutatedFiles, type Mutant } from './mutant.js';
 import type { Report } from './reporter.js';
 
@@ -8,9 +9,14 @@ import type { Report } from './reporter.js';
 export const ROOT_DIR = dirname(dirname(dirname(import.meta.dirname)));
 
 const COPIED = /^(src|test|config|package\.json|jest\.config\.mjs|tsconfig.*\.json)$/;
-const SWEEP_PROJECT = 'test/crash/tsconfig.json';
-const SWEEP_MAIN = 'test/crash/dist/test/crash/main.js';
+const SWEEP_BUILD = 'test/crash/dist';
+const SWEEP_MAIN = `${SWEEP_BUILD}/test/crash/main.js`;
 const SWEEP_RESULT = 'sweep.json';
+/** A single file has no package.json that could make it an ES module. */
+const COMPILER_OPTIONS = {
+  ...JSON.parse(readFileSync(join(ROOT_DIR, 'tsconfig.json'), 'utf8')).compilerOptions,
+  module: 'esnext',
+};
 
 /** The result of a test run. */
 export type Outcome =
@@ -32,6 +38,7 @@ export class Workspace {
     for (const name of readdirSync(ROOT_DIR).filter((found) => COPIED.test(found))) {
       cpSync(join(ROOT_DIR, name), join(dir, name), { recursive: true, filter: (path) => !path.endsWith('/dist') });
     }
+    cpSync(join(ROOT_DIR, SWEEP_BUILD), join(dir, SWEEP_BUILD), { recursive: true });
     // The child processes of some specs load the build, which has no mutant. Others take a release from git.
     for (const name of ['node_modules', 'dist', '.git']) symlinkSync(join(ROOT_DIR, name), join(dir, name));
   }
@@ -43,7 +50,8 @@ export class Workspace {
 
   /** Runs the work with the mutant applied. */
   async with<T>(mutant: Mutant, work: () => Promise<T>): Promise<T> {
-    const mutated = mutatedFiles(mutant, this.dir);
+    const sources = mutatedFiles(mutant, this.dir);
+    const mutated = new Map([...sources, ...this.compiledForSweep(sources)]);
     const originals = [...mutated.keys()].map((file) => [file, readFileSync(join(this.dir, file))] as const);
     for (const [file, text] of mutated) writeFileSync(join(this.dir, file), text);
     try {
@@ -59,14 +67,6 @@ export class Workspace {
    */
   async sweep(limitMs: number, workload?: string): Promise<Outcome> {
     rmSync(join(this.dir, SWEEP_RESULT), { force: true });
-    // A mutant does not have to type-check.
-    const compiled = await this.run(limitMs, [
-      join(ROOT_DIR, 'node_modules', 'typescript', 'bin', 'tsc'),
-      '--noCheck',
-      '-p',
-      SWEEP_PROJECT,
-    ]);
-    if (compiled !== 'ended') return compiled;
     const args = [
       '--bounded',
       '--bail',
@@ -101,6 +101,15 @@ export class Workspace {
     if (this.child?.pid === undefined || this.child.exitCode !== null || this.child.signalCode !== null) return;
     // Kills the whole process group, because a child stuck in a busy loop would not notice a disconnect.
     process.kill(-this.child.pid, 'SIGKILL');
+  }
+
+  /** The sweep's JavaScript for these sources. Compiling its whole project takes longer than most mutants run. */
+  private *compiledForSweep(sources: ReadonlyMap<string, string>): Iterable<[file: string, text: string]> {
+    for (const [fileName, text] of sources) {
+      const file = join(SWEEP_BUILD, fileName.replace(/\.ts$/, '.js'));
+      if (existsSync(join(this.dir, file)))
+        yield [file, ts.transpileModule(text, { fileName, compilerOptions: COMPILER_OPTIONS }).outputText];
+    }
   }
 
   /** Resolves with 'ended' if the process exits by itself, or with the outcome that stopped it. */
