@@ -23,6 +23,7 @@ describe('mmmq token create', () => {
     ]);
     const [, token = '', , yaml = '', , variable = ''] = output.split('\n\n');
     expect([code, output.split(token).length]).toEqual([0, 2]);
+    expect(output).toContain('console: { auth: { tokens');
     for (const [file, text, env] of [
       ['a.yaml', yaml, { MMMQ_CONFIG_FILE: 'a.yaml' }],
       ['.env', variable, {}],

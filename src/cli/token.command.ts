@@ -37,7 +37,8 @@ function newToken({ name, scope: scopes, json }: CreateOptions): string {
 
 ${token}
 
-Merge its hash into the broker's settings file, under the existing "mmmq:" if there is one, and restart:
+With MmmqModule, put the name, sha256 and scopes below into console: { auth: { tokens: [...] } }.
+For a broker, merge them into its settings file, under the existing "mmmq:" if there is one, and restart:
 
 mmmq:
   auth:

@@ -55,6 +55,6 @@ function remedyOf(one: Entry, { listener, pattern }: Entry): string {
   return (
     `to call both, give the newer one its own name, as in @MessageListener('${pattern}', { name: 'audit' }); ` +
     'over HTTP or Kafka, that name needs its own dispatcher or subscription; ' +
-    `a new name also gets the stored messages, unless it has start: 'end'${isTwice}`
+    `a new name also gets the stored messages, unless it has start: 'end' (MmmqModule: in events.listeners)${isTwice}`
   );
 }
