@@ -8,7 +8,7 @@ import type { Report } from './reporter.js';
 /** This file runs from test/mutants/dist. */
 export const ROOT_DIR = dirname(dirname(dirname(import.meta.dirname)));
 
-const COPIED = /^(src|test|config|package\.json|jest\.config\.mjs|tsconfig.*\.json)$/;
+const COPIED = /^(src|test|config|docs|package\.json|jest\.config\.mjs|tsconfig.*\.json)$/;
 const SWEEP_BUILD = 'test/crash/dist';
 const SWEEP_MAIN = `${SWEEP_BUILD}/test/crash/main.js`;
 const SWEEP_RESULT = 'sweep.json';
