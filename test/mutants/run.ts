@@ -18,9 +18,16 @@ import { Workspace, type Outcome } from './workspace.js';
 const MIN_LIMIT_MS = 120_000;
 /** The timeout as a multiple of the unmutated run time. */
 const LIMIT_FACTOR = 5;
+const UNMUTATED_LIMIT_MS = 3_600_000;
 const MAX_TEXT = 600;
 
 class SetupError extends Error {}
+
+/** A run of a spec, or of the sweep, without a mutant. */
+interface Baseline {
+  readonly outcome: Outcome;
+  readonly tookMs: number;
+}
 
 async function main(): Promise<number> {
   const { values, positionals } = parseArgs({
@@ -59,26 +66,21 @@ async function main(): Promise<number> {
 
 async function tryAll(workspaces: readonly Workspace[], mutants: readonly Mutant[]): Promise<number> {
   for (const mutant of MUTANTS) workspaces[0]?.assertApplies(mutant);
-  const limitMs = await limitFromUnmutated(workspaces[0] as Workspace, mutants);
+  const baselines = await runUnmutated(workspaces, mutants);
   const survived: string[] = [];
   const invalid: string[] = [];
-  const left = [...mutants];
-  await Promise.all(
-    workspaces.map(async (workspace) => {
-      for (let mutant = left.shift(); mutant !== undefined; mutant = left.shift()) {
-        const { name } = mutant;
-        const startedAt = Date.now();
-        const outcome = await testMutant(workspace, mutant, limitMs);
-        const seconds = ((Date.now() - startedAt) / 1000).toFixed(1).padStart(6);
-        if (outcome.kind === 'green') survived.push(name);
-        if (outcome.kind === 'broken') invalid.push(name);
-        console.log(
-          `${LABELS[outcome.kind]} ${seconds} s  ` +
-            `${name}${outcome.kind === 'green' ? '' : `\n${indented(outcome.what)}`}`,
-        );
-      }
-    }),
-  );
+  await distribute(workspaces, mutants, async (workspace, mutant) => {
+    const { name } = mutant;
+    const startedAt = Date.now();
+    const outcome = await testMutant(workspace, mutant, baselines.get(mutant.insteadOfSweep?.spec) as Baseline);
+    const seconds = ((Date.now() - startedAt) / 1000).toFixed(1).padStart(6);
+    if (outcome.kind === 'green') survived.push(name);
+    if (outcome.kind === 'broken') invalid.push(name);
+    console.log(
+      `${LABELS[outcome.kind]} ${seconds} s  ` +
+        `${name}${outcome.kind === 'green' ? '' : `\n${indented(outcome.what)}`}`,
+    );
+  });
   for (const name of survived) console.log(`survived: ${name}`);
   for (const name of invalid) console.log(`invalid mutant: ${name}`);
   console.log(`mutants: ${mutants.length - survived.length - invalid.length} caught, ${survived.length} survived`);
@@ -92,23 +94,45 @@ const LABELS: Readonly<Record<Outcome['kind'], string>> = {
   broken: 'INVALID ',
 };
 
-/**
- * Checks that the tests pass without a mutant, since a failure would otherwise prove nothing.
- * @returns the timeout after which a run counts as hung
- */
-async function limitFromUnmutated(workspace: Workspace, mutants: readonly Mutant[]): Promise<number> {
-  const startedAt = Date.now();
-  const specs = new Set(mutants.map(({ insteadOfSweep }) => insteadOfSweep?.spec));
-  for (const spec of specs) {
-    const outcome = spec === undefined ? await workspace.sweep(3_600_000) : await workspace.spec(3_600_000, spec);
-    if (outcome.kind !== 'green') throw new SetupError(`the tests fail without a mutant: ${outcome.what}`);
-  }
-  const tookMs = Date.now() - startedAt;
-  console.log(`the tests pass without a mutant in ${(tookMs / 1000).toFixed(1)} s`);
-  return Math.max(MIN_LIMIT_MS, tookMs * LIMIT_FACTOR);
+/** Gives each item to the next free workspace. */
+async function distribute<Item>(
+  workspaces: readonly Workspace[],
+  items: readonly Item[],
+  work: (workspace: Workspace, item: Item) => Promise<void>,
+): Promise<void> {
+  const left = items.values();
+  await Promise.all(
+    workspaces.map(async (workspace) => {
+      for (const item of left) await work(workspace, item);
+    }),
+  );
 }
 
-function testMutant(workspace: Workspace, mutant: Mutant, limitMs: number): Promise<Outcome> {
+/** @returns the baseline of each spec, and under undefined that of the sweep */
+async function runUnmutated(
+  workspaces: readonly Workspace[],
+  mutants: readonly Mutant[],
+): Promise<Map<string | undefined, Baseline>> {
+  const baselines = new Map<string | undefined, Baseline>();
+  const specs = new Set(mutants.map(({ insteadOfSweep }) => insteadOfSweep?.spec));
+  await distribute(workspaces, [...specs], async (workspace, spec) => {
+    const startedAt = Date.now();
+    const outcome = await (spec === undefined
+      ? workspace.sweep(UNMUTATED_LIMIT_MS)
+      : workspace.spec(UNMUTATED_LIMIT_MS, spec));
+    const tookMs = Date.now() - startedAt;
+    baselines.set(spec, { outcome, tookMs });
+    const result =
+      outcome.kind === 'green' ? `passes in ${(tookMs / 1000).toFixed(1)} s` : `FAILS\n${indented(outcome.what)}`;
+    console.log(`without a mutant, ${spec ?? 'the sweep'} ${result}`);
+  });
+  return baselines;
+}
+
+async function testMutant(workspace: Workspace, mutant: Mutant, baseline: Baseline): Promise<Outcome> {
+  // A failure would prove nothing.
+  if (baseline.outcome.kind !== 'green') return { kind: 'broken', what: 'its tests fail without a mutant' };
+  const limitMs = Math.max(MIN_LIMIT_MS, baseline.tookMs * LIMIT_FACTOR);
   const { seenIn, insteadOfSweep } = mutant;
   return workspace.with(mutant, async () => {
     if (insteadOfSweep !== undefined) return workspace.spec(limitMs, insteadOfSweep.spec);
