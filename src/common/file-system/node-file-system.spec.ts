@@ -205,8 +205,9 @@ describeOnLinux('file stamp', () => {
       return fresh.some(({ settlesInMs }) => settlesInMs > 0);
     });
     // A timestamp on a full second may come from a file system with one-second resolution.
+    // Date.now() drops the fraction of a millisecond that the file's time has, so the wait can be that much longer.
     for (const { text, settlesInMs } of fresh)
-      expect(settlesInMs).toBeLessThanOrEqual(/ \d+000$/.test(text) ? 2000 : 20);
+      expect(Math.floor(settlesInMs)).toBeLessThanOrEqual(/ \d+000$/.test(text) ? 2000 : 20);
     expect((await stampOf(process.execPath)).settlesInMs).toBe(0);
   });
 });
