@@ -113,6 +113,8 @@ describe('while an unrelated transaction that has written stays open', () => {
     const unrelated = await begin();
     await unrelated.run('SELECT pg_current_xact_id()');
     await runOneJob();
+    // The count would include the pages that a vacuum reads.
+    await query('ALTER TABLE job_intake SET (autovacuum_enabled = false)');
     const early = await pagesOfJob();
     // What so many jobs leave behind.
     await query(`INSERT INTO job_intake (queue_key, call)
