@@ -63,8 +63,8 @@ async function contended() {
   return writer;
 }
 
-/** Appends d, and stops it between its commits. Nothing flushes the WAL by itself until `crash`. */
-async function betweenCommits(writer) {
+/** Nothing flushes the WAL by itself until `crash`. A wait for the flush is blocked until `unblock`. */
+async function withoutFlushes() {
   const [walWriter] = await pidsOf("backend_type = 'walwriter'");
   process.kill(walWriter, 'SIGSTOP');
   let hasCrashed = false;
@@ -75,8 +75,6 @@ async function betweenCommits(writer) {
   // The first lock holds back the nodes' surveys, whose commits would flush the WAL.
   await blocker.query(`BEGIN; SELECT FROM ${schema}.cluster FOR UPDATE`);
   await blocker.query(`SAVEPOINT barrier; SELECT FROM ${schema}.topics FOR UPDATE`);
-  const outcome = append(writer, 'd');
-  await untilTrue(async () => (await stored()).includes('d'));
 
   /** The server ends all processes and recovers from the flushed WAL. It keeps its start time. */
   async function crash(): Promise<void> {
@@ -85,7 +83,15 @@ async function betweenCommits(writer) {
     const newWriters = () => pidsOf(`backend_type = 'walwriter' AND pid <> ${walWriter}`).catch(() => []);
     await untilTrue(async () => (await newWriters()).length > 0);
   }
-  return { outcome, crash, unblock: () => blocker.query('ROLLBACK TO barrier') };
+  return { blocker, crash, unblock: () => blocker.query('ROLLBACK TO barrier') };
+}
+
+/** Appends d, and stops it between its commits. */
+async function betweenCommits(writer) {
+  const { crash, unblock } = await withoutFlushes();
+  const outcome = append(writer, 'd');
+  await untilTrue(async () => (await stored()).includes('d'));
+  return { outcome, crash, unblock };
 }
 
 const isRefreshed = ({ engine }) =>
@@ -133,6 +139,29 @@ describe('an append', () => {
   });
 });
 
+describe("while another session has locked the topic's row of topics", () => {
+  it.each(['an append', 'a poll'])('%s still waits for the flush', async (call) => {
+    const writer = await contended();
+    await writer.engine.create('other');
+    const reader = await node(PostgresEngine, QUIET);
+    const { crash, unblock, blocker } = await withoutFlushes();
+    await unblock();
+    await blocker.query(`SELECT FROM ${schema}.topics WHERE name = 't' FOR UPDATE`);
+    if (call === 'an append') {
+      await append(writer, 'd');
+    } else {
+      // The first commit of a writer that then dies.
+      await sql(url, `SET search_path = ${schema}; SELECT append(1, '{d}', '{0}', NULL, NULL, NULL)`);
+      await reader.engine.refresh();
+    }
+    await crash();
+    expect([await stored(), await column(`SELECT topic_id FROM ${schema}.heads WHERE is_early`)]).toEqual([
+      ['a', 'b', 'c', 'd'],
+      [1],
+    ]);
+  });
+});
+
 describe.each(READERS)('a crash between the two commits, next to a node of %s', (_, Engine) => {
   it('takes back an entry that no node has seen', async () => {
     const writer = await contended();
@@ -156,7 +185,7 @@ describe.each(READERS)('a crash between the two commits, next to a node of %s', 
     const { outcome, crash, unblock } = await betweenCommits({
       log: { append: (payloads) => writer.log.append(payloads, withId) },
     });
-    const blocked = "wait_event_type = 'Lock' AND query LIKE '%FOR KEY SHARE'";
+    const blocked = "wait_event_type = 'Lock' AND query LIKE '%FOR KEY SHARE%'";
     await untilTrue(async () => (await pidsOf(blocked)).length > 0);
     await sql(url, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${blocked}`);
     expect(await outcome).toMatchObject({ failure: { code: ErrorCode.APPEND_FAILED } });

@@ -15,6 +15,7 @@ import {
   TransactionalPublisher,
 } from '../../src/index.js';
 import { Database } from '../../src/engines/postgres/database.js';
+import { PostgresTopicLog } from '../../src/engines/postgres/postgres.topic-log.js';
 import { LIBRARIES, Library } from '../outbox/support/libraries/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { MemoryEngine } from '../support/memory-engine.js';
@@ -39,8 +40,9 @@ afterAll(() => server.stop());
 
 async function start(
   broker: BrokerOptions = {},
+  maxConnections?: number,
 ): Promise<{ app: INestApplication; publisher: TransactionalPublisher }> {
-  const postgres = { url, schema, pollIntervalMs: 10, timeoutMs: 30_000 };
+  const postgres = { url, schema, pollIntervalMs: 10, timeoutMs: 30_000, maxConnections };
   const { app } = await brokerApplication({ broker: { engine: 'postgres', postgres, ...broker } });
   stops.push(() => app.close());
   return { app, publisher: app.get(TransactionalPublisher) };
@@ -160,21 +162,24 @@ describe("a publish in the application's transaction", () => {
   });
 
   it('does not wait for a locked topic, whose messages keep their order', async () => {
-    const { app, publisher } = await start();
+    // One of the three connections does the work.
+    const { app, publisher } = await start({}, 3);
     await app.get(TopicQueueService).append(messageOf({ topic: 'locked', content: 0 }));
     const locker = await begin();
     await locker.query(`SELECT FROM ${schema}.heads FOR UPDATE`);
+    const appends = jest.spyOn(PostgresTopicLog.prototype, 'append');
     for (const content of [1, 2, 3]) {
       await commit(publisher, { topic: 'locked', content }, { topic: 't', content });
       await untilTrue(async () => (await contents()).length === content);
     }
-    // The first append has not timed out, which would also have let the other topic go on.
-    const waiting = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
-    expect([(await sql(url, waiting)).length, await contents('locked')]).toEqual([1, [0]]);
+    const first = appends.mock.results[appends.mock.contexts.findIndex(({ topic }) => topic === 'locked')].value;
+    appends.mockRestore();
+    expect(await contents('locked')).toEqual([0]);
     await locker.query('ROLLBACK');
     await untilDrained();
 
-    expect(await contents('locked')).toEqual([0, 1, 2, 3]);
+    // The first append has not timed out, which would also have let the other topic go on.
+    expect([await first, await contents('locked')]).toEqual([{ offsets: [1] }, [0, 1, 2, 3]]);
   });
 
   it('shares the id window, and keeps a conflicting message for an operator', async () => {

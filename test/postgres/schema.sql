@@ -409,7 +409,9 @@ END $f$;
 CREATE FUNCTION await_flush(p_topic integer)
 RETURNS void LANGUAGE plpgsql AS $f$
 BEGIN
-  PERFORM FROM topics WHERE id = p_topic FOR KEY SHARE;
+  PERFORM FROM topics WHERE id = p_topic FOR KEY SHARE SKIP LOCKED;
+  IF NOT FOUND THEN PERFORM FROM topics LIMIT 1 FOR KEY SHARE SKIP LOCKED; END IF;
+  IF NOT FOUND THEN PERFORM FROM topics WHERE id = p_topic FOR KEY SHARE; END IF;
 END $f$;
 
 CREATE FUNCTION await_queue_turn(p_turn_ms integer)
@@ -2518,4 +2520,4 @@ BEGIN
   END IF;
 END $f$;
 
-INSERT INTO broker_version VALUES (1), (-2), (-3), (-4), (-5), (-6), (-7);
+INSERT INTO broker_version VALUES (1), (-2), (-3), (-4), (-5), (-6), (-7), (-8);

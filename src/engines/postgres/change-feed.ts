@@ -9,6 +9,7 @@ import { NEW_ENTRIES, PolledEntries } from './polled-entries.js';
 import { changeOf, PostgresControlStore } from './postgres.control-store.js';
 import { type LogContext, PostgresTopicLog } from './postgres.topic-log.js';
 import { type AppendCall, combineAppends } from './append-calls.js';
+import { RowLocks } from './row-locks.js';
 import { SharedTransactions } from './shared-transactions.js';
 import { StagedFloor } from './staged-floor.js';
 import type { StagedRows } from './staged-rows.js';
@@ -43,6 +44,7 @@ const SET_STAGED_FLOOR = "SELECT set_config('mmmq.staged_floor', $1, true)";
  */
 export class ChangeFeed implements LogContext {
   readonly control: PostgresControlStore;
+  readonly locks: RowLocks;
   readonly appends: SharedTransactions<AppendCall>;
   readonly polled: PolledEntries = new PolledEntries();
   readonly staged: Map<string, StagedRows> = new Map();
@@ -70,7 +72,10 @@ export class ChangeFeed implements LogContext {
     private readonly listener: FeedListener,
   ) {
     this.control = new PostgresControlStore(this);
-    this.appends = new SharedTransactions(database, (calls) => combineAppends(database.options.schema, calls));
+    this.locks = new RowLocks(database);
+    this.appends = new SharedTransactions(database, this.locks, (calls) =>
+      combineAppends(database.options.schema, calls),
+    );
     this.stagedFloor = new StagedFloor(database);
   }
 

@@ -1,5 +1,7 @@
 import type { Checkpoint } from '../../core/index.js';
 import { byteaArray, textArray } from './array-values.js';
+import { WITHOUT_SYNC } from './database.js';
+import { awaitFlush } from './entries.js';
 import type { Statement } from './pipeline.js';
 import type { TopicCall } from './shared-transactions.js';
 
@@ -24,14 +26,8 @@ const COMMIT_ALL = `SELECT commit_checkpoint(claim.topic_id, dispatcher, epoch, 
     LATERAL (SELECT topic_id FROM claims WHERE topic_id = topic AND name = dispatcher
       FOR NO KEY UPDATE SKIP LOCKED) claim`;
 
-const WITHOUT_SYNC: Statement = { text: "SELECT pg_catalog.set_config('synchronous_commit', 'off', true)" };
-
-/**
- * An expression on a row of `claims`. If the checkpoint may be unsynced, it makes the transaction's commit wait for it,
- * as `await_flush` does. That function is in an optional migration.
- */
-export const AWAIT_SYNC: string =
-  'CASE WHEN revision % 2 = 1 THEN (SELECT id FROM topics WHERE id = topic_id FOR KEY SHARE) END';
+/** An expression on a row of `claims`. If the checkpoint may be unsynced, the transaction's commit waits for it. */
+export const AWAIT_SYNC: string = `CASE WHEN revision % 2 = 1 THEN ${awaitFlush('topic_id')} END`;
 
 export function checkpointCall(write: CheckpointWrite): CheckpointCall {
   const { topicId, dispatcher, epoch, nextOffset, state = null } = write;

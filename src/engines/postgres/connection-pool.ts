@@ -23,6 +23,9 @@ export interface SlowCalls {
   report(): void;
 }
 
+/** Wraps a call from when it is its turn for a connection until the next call gets that turn. */
+export type SendGuard = (send: () => Promise<Row[]>) => Promise<Row[]>;
+
 /** The server has refused a connection because of a limit, so nothing was sent. */
 class ConnectionLimitError extends Error {}
 
@@ -50,10 +53,11 @@ export class ConnectionPool {
   }
 
   /** @param timeoutMs covers connecting and the transaction, but not the wait for a free connection */
-  async run(statements: readonly Statement[], timeoutMs: number, isUrgent: boolean): Promise<Row[]> {
+  async run(statements: readonly Statement[], timeoutMs: number, isUrgent: boolean, guard?: SendGuard): Promise<Row[]> {
     if (!this.permits.tryAcquire()) await this.wait((signal) => this.permits.acquire({ isUrgent, signal }));
     try {
-      return await this.runWithPermit(statements, timeoutMs, isUrgent);
+      const send = (): Promise<Row[]> => this.runWithPermit(statements, timeoutMs, isUrgent);
+      return await (guard === undefined ? send() : guard(send));
     } finally {
       this.permits.release();
     }

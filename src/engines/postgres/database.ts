@@ -1,7 +1,7 @@
 import type { LoggerService } from '@nestjs/common';
 import { safeCommitSettings, serverErrorOf, Standbys, STANDBYS_QUERY } from '../../common/postgres/index.js';
 import { ErrorCode, errorMessage, MmmqError, postgresAddress } from '../../core/index.js';
-import { APPLICATION_NAME, ConnectionPool, TimeoutError } from './connection-pool.js';
+import { APPLICATION_NAME, ConnectionPool, type SendGuard, TimeoutError } from './connection-pool.js';
 import { followsCommit, type Row, type Statement, type Value } from './pipeline.js';
 import type { PostgresOptions } from './postgres.options.js';
 import { StalledSessions } from './stalled-sessions.js';
@@ -20,12 +20,16 @@ export interface CallOptions {
   readonly bytes?: number;
   /** Gets the next free connection. */
   readonly isUrgent?: boolean;
-  /** Whether the extended timeout also applies to a wait for a lock. */
-  readonly isPatient?: boolean;
+  /** The longest wait for a lock. With 0, only the call's own timeout applies. */
+  readonly lockTimeoutMs?: number;
+  readonly guard?: SendGuard;
 }
 
 /** Starts another transaction in the same round trip. The locks so far are released before its response is sent. */
 export const COMMIT_AND_CHAIN: Statement = { text: 'COMMIT AND CHAIN' };
+/** Lets the transaction commit without waiting for the disk or the standbys. */
+export const WITHOUT_SYNC: Statement = { text: "SELECT pg_catalog.set_config('synchronous_commit', 'off', true)" };
+export const LOCK_HINT = ' (pg_locks shows which session holds the lock)';
 
 const WATCHERS = 2;
 const BYTES_PER_EXTRA_SECOND = 1024 * 1024;
@@ -46,6 +50,7 @@ export class Database {
    * On PostgreSQL 13 the time is a float, whose text would depend on `extra_float_digits`.
    */
   readonly incarnationSql: string;
+  readonly stalled: StalledSessions;
   private readonly settings: Settings;
   private readonly preludeSql: string;
   /** Also fails on any incarnation but `$3`. */
@@ -71,14 +76,14 @@ export class Database {
     this.preludeSql = options.isReadOnly === true ? `${SET_FOR_CALL}, ${SET_READ_ONLY}` : SET_FOR_CALL;
     this.guardedPreludeSql = `${this.preludeSql},
       CASE WHEN ${this.incarnationSql} <> $3 THEN "${options.schema}".fail('${RESTARTED}') END`;
-    const stalled = new StalledSessions(
+    this.stalled = new StalledSessions(
       options.timeoutMs,
       async (statement) => (this.isClosed ? [] : this.watch.run([statement], Math.ceil(options.timeoutMs / 2), true)),
       (line) => logger.warn(line),
     );
     const reserved = Math.min(watchers, options.maxConnections - 1);
-    this.work = new ConnectionPool(options, options.maxConnections - reserved, stalled);
-    this.watch = reserved === 0 ? this.work : new ConnectionPool(options, reserved, stalled);
+    this.work = new ConnectionPool(options, options.maxConnections - reserved, this.stalled);
+    this.watch = reserved === 0 ? this.work : new ConnectionPool(options, reserved, this.stalled);
   }
 
   /** Why calls currently fail without being sent. */
@@ -89,6 +94,11 @@ export class Database {
 
   get isAbandoned(): boolean {
     return this.outages.has('data');
+  }
+
+  /** How long a call waits for a lock by default. */
+  get lockTimeoutMs(): number {
+    return Math.floor(LOCK_SHARE * this.options.timeoutMs);
   }
 
   assertAvailable(): void {
@@ -116,14 +126,14 @@ export class Database {
   /** @returns the rows of the last statement */
   async transaction(
     statements: readonly Statement[],
-    { bytes = 0, isUrgent = false, isPatient = false }: CallOptions = {},
+    { bytes = 0, isUrgent = false, lockTimeoutMs = this.lockTimeoutMs, guard }: CallOptions = {},
   ): Promise<Row[]> {
     this.assertAvailable();
     const timeoutMs = this.timeoutOf(bytes);
-    const prelude = this.prelude(timeoutMs, isPatient, this.incarnation);
+    const prelude = this.prelude(timeoutMs, lockTimeoutMs, this.incarnation);
     const assertCurrent = this.pin();
     const all = statements.flatMap((statement) => (statement === COMMIT_AND_CHAIN ? [statement, prelude] : statement));
-    const rows = await this.work.run([prelude, ...all], timeoutMs, isUrgent).catch((error: unknown) => {
+    const rows = await this.work.run([prelude, ...all], timeoutMs, isUrgent, guard).catch((error: unknown) => {
       throw this.failure(error);
     });
     // A late response of the previous server must not change what the node has compared with the new one.
@@ -144,7 +154,7 @@ export class Database {
     if (this.isClosed) this.assertAvailable();
     const timeoutMs = this.timeoutOf(bytes);
     const check = this.options.isReadOnly === true ? [] : [ASSERT_WRITABLE];
-    const statements = [this.prelude(timeoutMs, false, incarnation), ...check, ...[given].flat()];
+    const statements = [this.prelude(timeoutMs, this.lockTimeoutMs, incarnation), ...check, ...[given].flat()];
     const run = (): Promise<Row[]> => this.watch.run(statements, timeoutMs, true);
     try {
       // One broken connection is not an outage.
@@ -173,7 +183,7 @@ export class Database {
   async explainOutage(): Promise<void> {
     if (this.outage === undefined || this.isClosed) return;
     const { timeoutMs } = this.options;
-    const statements = [this.prelude(timeoutMs, false), { text: STANDBYS_QUERY }];
+    const statements = [this.prelude(timeoutMs, this.lockTimeoutMs), { text: STANDBYS_QUERY }];
     const [row] = await this.watch.run(statements, timeoutMs, true).catch(() => []);
     if (row === undefined || this.outage === undefined) return;
     const { absence } = new Standbys(row[0] as string);
@@ -206,8 +216,7 @@ export class Database {
     this.watch.reset();
   }
 
-  private prelude(timeoutMs: number, isPatient: boolean, incarnation?: string): Statement {
-    const lockTimeoutMs = isPatient ? 0 : Math.floor(LOCK_SHARE * this.options.timeoutMs);
+  private prelude(timeoutMs: number, lockTimeoutMs: number, incarnation?: string): Statement {
     const { settings } = this;
     if (incarnation === undefined) return { text: this.preludeSql, values: [timeoutMs, lockTimeoutMs], settings };
     return { text: this.guardedPreludeSql, values: [timeoutMs, lockTimeoutMs, incarnation], settings };
@@ -216,12 +225,12 @@ export class Database {
   private failure(error: unknown): MmmqError {
     // A connection to a host with several addresses fails with an AggregateError, which has no message.
     const first: unknown = (error as Partial<AggregateError> | undefined)?.errors?.[0] ?? error;
-    const hint = isLockTimeout(error) ? ' (pg_locks shows which session holds the lock)' : '';
+    const hint = isLockTimeout(error) ? LOCK_HINT : '';
     return new MmmqError(ErrorCode.IO, `${this.name} failed: ${errorMessage(first)}${hint}`, { cause: error });
   }
 }
 
-function isLockTimeout(error: unknown): boolean {
+export function isLockTimeout(error: unknown): boolean {
   return serverErrorOf(error).sqlState === LOCK_TIMEOUT;
 }
 

@@ -41,8 +41,17 @@ export function idArray(ids: NewEntries['ids']): Buffer | null {
 }
 
 /**
+ * An SQL expression that makes the transaction's commit wait for all commits that it has seen. It does what
+ * `await_flush` does, because that function is in an optional migration.
+ */
+export function awaitFlush(topicId: string, topics = 'topics'): string {
+  const ownRow = `SELECT id FROM ${topics} WHERE id = ${topicId} FOR KEY SHARE`;
+  return `coalesce((${ownRow} SKIP LOCKED), (SELECT id FROM ${topics} LIMIT 1 FOR KEY SHARE SKIP LOCKED), (${ownRow}))`;
+}
+
+/**
  * Commits an append without waiting for the disk, which releases the topic's lock. A second commit in the same round
- * trip then waits, as in `await_flush`. The result starts with the rows of the append.
+ * trip then waits. The result starts with the rows of the append.
  */
 export function withEarlyRelease(schema: string, topicId: number, append: Statement): Statement[] {
   // Without the migration, a poll would not wait for the flush. The append then commits as usual.
@@ -52,9 +61,10 @@ export function withEarlyRelease(schema: string, topicId: number, append: Statem
     { ...append, isReturned: true },
     // `COMMIT_AND_CHAIN` would repeat all settings, which costs more than the rest of this transaction.
     { text: 'COMMIT AND CHAIN' },
+    // Its row must not end in a number, which a shared transaction would take for the place of a call.
     {
-      text: `SELECT ${safeCommitSettings('transaction')} FROM "${schema}".topics
-        WHERE id = $1 AND ${isMigrated} FOR KEY SHARE`,
+      text: `SELECT ${safeCommitSettings('transaction')}, ${awaitFlush('$1', `"${schema}".topics`)} IS NULL
+        WHERE ${isMigrated}`,
       values: [topicId],
     },
   ];

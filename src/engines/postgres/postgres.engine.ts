@@ -59,7 +59,7 @@ export class PostgresEngine implements Engine {
       serverChanged: () => this.coordinator.session.end(),
     });
     this.coordinator = new Coordinator(this.database, this.feed.topics, logger);
-    this.commits = new SharedTransactions(this.database, combineCheckpoints);
+    this.commits = new SharedTransactions(this.database, this.feed.locks, combineCheckpoints);
     this.staging = new PostgresStaging(this.feed, this);
   }
 
@@ -201,7 +201,7 @@ export class PostgresEngine implements Engine {
     await this.coordinator.close();
     await Promise.all([this.feed.appends.idle(), this.commits.idle()]);
     // The database is marked as closed first, so that no call starts that would wait for the feed.
-    await Promise.all([this.database.close(), this.feed.stop()]);
+    await Promise.all([this.database.close(), this.feed.stop(), this.feed.locks.stop()]);
   }
 
   private sortedTopics(): PostgresTopicLog[] {

@@ -17,7 +17,7 @@ import type { PostgresOptions } from './postgres.options.js';
 import { BESIDE_JOBS, prepareSchema, unusable } from './schema/index.js';
 
 /** Extends the timeout of the statements that change many rows. */
-const BULK = { bytes: 600 * 1024 * 1024, isPatient: true };
+const BULK = { bytes: 600 * 1024 * 1024, lockTimeoutMs: 0 };
 const HAS_JOBS = `EXISTS (SELECT FROM topics WHERE name = '${QUEUES_LOG}')`;
 const HAS_EVENTS = `(EXISTS (SELECT FROM topics JOIN heads ON topic_id = id
     WHERE name <> '${QUEUES_LOG}' AND next_offset > 0)

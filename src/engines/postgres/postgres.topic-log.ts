@@ -18,6 +18,7 @@ import { appendStatement, type NewEntries, readEntries, withEarlyRelease } from 
 import type { Row } from './pipeline.js';
 import type { AppendCall } from './append-calls.js';
 import type { PolledEntries } from './polled-entries.js';
+import type { RowLocks } from './row-locks.js';
 import type { SharedTransactions } from './shared-transactions.js';
 import type { StagedFloor } from './staged-floor.js';
 import type { StagedRows } from './staged-rows.js';
@@ -26,6 +27,7 @@ import type { StagedRows } from './staged-rows.js';
 export interface LogContext {
   readonly database: Database;
   readonly logger: EngineLogger;
+  readonly locks: RowLocks;
   readonly appends: SharedTransactions<AppendCall>;
   readonly polled: PolledEntries;
   /** Brings all logs up to date. */
@@ -113,14 +115,14 @@ export class PostgresTopicLog implements TopicLog {
       let checksums: readonly (number | undefined)[] = [];
       const entries = { payloads: sent.map((index) => payloads[index] as Payload), ids, checkedTo: idCheck?.checkedTo };
       const store = async (staged?: NewEntries['staged']): Promise<Row> => {
-        const { database, appends } = this.context;
+        const { database, locks, appends } = this.context;
         const { id: topicId, isContended: releasesEarly } = this;
         const statement = appendStatement(topicId, { ...entries, staged });
         checksums = statement.checksums;
         const { bytes } = statement;
         const alone = releasesEarly ? withEarlyRelease(database.options.schema, topicId, statement) : [statement];
         // The deletion of staged rows can wait for a lock, which a shared transaction must not.
-        if (staged !== undefined) return (await database.transaction(alone, { bytes }))[0] as Row;
+        if (staged !== undefined) return (await locks.run({ topicId }, alone, bytes))[0] as Row;
         return appends.run({ ...entries, topicId, bytes, alone, checksums, releasesEarly });
       };
       const stagedRows = this.context.staged.get(this.topic);
@@ -174,11 +176,8 @@ export class PostgresTopicLog implements TopicLog {
     const end = Math.min(offset, this.nextOffset);
     let deleted = 0;
     while (this.firstOffset < end) {
-      const [[first, position, freed]] = (await this.context.database.query(
-        'SELECT * FROM trim_log($1, $2, $3, $4)',
-        [this.id, end, count, bytes],
-        { bytes },
-      )) as [Row];
+      const step = { text: 'SELECT * FROM trim_log($1, $2, $3, $4)', values: [this.id, end, count, bytes] };
+      const [[first, position, freed]] = (await this.context.locks.run({ topicId: this.id }, [step], bytes)) as [Row];
       const mark = { offset: Number(first), position: Number(position) };
       // Another node may have trimmed past the end that this one has seen.
       this.advance(mark, mark);
@@ -200,17 +199,18 @@ export class PostgresTopicLog implements TopicLog {
 
   async commit(dispatcher: string, nextOffset: number): Promise<void> {
     assertCheckpoint({ nextOffset });
-    await this.context.database.query(
-      `INSERT INTO claims (topic_id, name, next_offset) VALUES ($1, $2, $3)
-      ON CONFLICT (topic_id, name) DO UPDATE SET next_offset = $3, state = NULL`,
-      [this.id, dispatcher, nextOffset],
-    );
+    const upsert = {
+      text: `INSERT INTO claims (topic_id, name, next_offset) VALUES ($1, $2, $3)
+        ON CONFLICT (topic_id, name) DO UPDATE SET next_offset = $3, state = NULL`,
+      values: [this.id, dispatcher, nextOffset],
+    };
+    await this.context.locks.run({ topicId: this.id, dispatcher }, [upsert]);
   }
 
   /** @returns undefined if the claim with this epoch has ended */
   async load(dispatcher: string, epoch: string | null): Promise<Checkpoint | undefined> {
-    const values = [this.id, dispatcher, epoch];
-    const [row] = await this.context.database.query('SELECT * FROM load_checkpoint($1, $2, $3)', values);
+    const load = { text: 'SELECT * FROM load_checkpoint($1, $2, $3)', values: [this.id, dispatcher, epoch] };
+    const [row] = await this.context.locks.run({ topicId: this.id, dispatcher }, [load]);
     if (row === undefined) return undefined;
     const [offset, state] = row;
     const nextOffset = Number(offset);

@@ -2,10 +2,10 @@ import { endsWithin, inBackground, nextTurn } from '../../common/async/index.js'
 import { serverErrorOf } from '../../common/postgres/index.js';
 import type { Database } from './database.js';
 import { followsCommit, type Row, type Statement } from './pipeline.js';
+import type { RowLocks, TopicRow } from './row-locks.js';
 
 /** A write to one topic, whose result is one row. */
-export interface TopicCall {
-  readonly topicId: number;
+export interface TopicCall extends TopicRow {
   /** The size of its data. */
   readonly bytes: number;
   /** The call as a transaction of its own, which waits for its locks. */
@@ -53,6 +53,7 @@ export class SharedTransactions<Call extends TopicCall> {
 
   constructor(
     private readonly database: Database,
+    private readonly locks: RowLocks,
     private readonly combine: Combine<Call>,
   ) {}
 
@@ -122,7 +123,7 @@ export class SharedTransactions<Call extends TopicCall> {
   private async sendAlone({ call, assertCurrent, resolve, reject }: Waiting<Call>): Promise<void> {
     try {
       assertCurrent();
-      const [row] = await this.database.transaction(call.alone, { bytes: call.bytes });
+      const [row] = await this.locks.run(call, call.alone, call.bytes);
       this.refusedTopics.delete(call.topicId);
       resolve(row as Row);
     } catch (error) {

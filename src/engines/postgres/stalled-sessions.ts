@@ -1,5 +1,6 @@
 import { serverErrorOf, SqlState } from '../../common/postgres/index.js';
 import { errorMessage } from '../../core/index.js';
+import { textArray } from './array-values.js';
 import { APPLICATION_NAME, type SlowCalls } from './connection-pool.js';
 import type { Row, Statement } from './pipeline.js';
 
@@ -9,9 +10,9 @@ const MAX_STALL_MS = 1000;
 const END_STALLED = `SELECT pid, pg_terminate_backend(pid) FROM pg_stat_activity
   WHERE application_name = '${APPLICATION_NAME}' AND wait_event IN ('ClientRead', 'ClientWrite')
     AND query_start < now() - $1::float8 * interval '1ms'
-    AND pid = ANY (ARRAY(
+    AND (backend_xid = ANY ($2::xid[]) OR pid = ANY (ARRAY(
       SELECT unnest(pg_blocking_pids(pid)) FROM pg_stat_activity
-      WHERE application_name = '${APPLICATION_NAME}' AND wait_event_type = 'Lock' AND datname = current_database()))`;
+      WHERE application_name = '${APPLICATION_NAME}' AND wait_event_type = 'Lock' AND datname = current_database())))`;
 
 /**
  * If a node is cut off within a request, the server has run its statement and keeps the locks while it waits for the
@@ -29,14 +30,15 @@ export class StalledSessions implements SlowCalls {
     this.afterMs = Math.min(MAX_STALL_MS, timeoutMs / 4);
   }
 
-  report(): void {
-    if (!this.isLooking) void this.endStalled();
+  /** @param holders the ids of transactions for which calls wait in this process, and not on the server */
+  report(holders: readonly string[] = []): void {
+    if (!this.isLooking) void this.endStalled(holders);
   }
 
-  private async endStalled(): Promise<void> {
+  private async endStalled(holders: readonly string[]): Promise<void> {
     this.isLooking = true;
     try {
-      for (const [pid] of await this.run({ text: END_STALLED, values: [this.afterMs / 2] }))
+      for (const [pid] of await this.run({ text: END_STALLED, values: [this.afterMs / 2, textArray(holders)] }))
         this.warn(`ended database session ${pid}, whose node was cut off in a transaction and blocked others`);
     } catch (error) {
       // Any other failure also shows in the slow call.

@@ -16,7 +16,7 @@ const PAGE = { rows: 2_000, bytes: 8 * 1024 * 1024 };
  * hour.
  */
 const STEP = { bytes: 60 * 1024 * 1024 };
-const WHOLE = { bytes: 3_600 * 1024 * 1024, isPatient: true };
+const WHOLE = { bytes: 3_600 * 1024 * 1024, lockTimeoutMs: 0 };
 /** What one step of the stage `emptying` deletes from the log. */
 const TRIM = { entries: 50_000, bytes: 8 * PAGE.bytes };
 const OTHER_NODE_IS_AHEAD = 'MQ006';

@@ -10,6 +10,7 @@ import { PUBLISH_MUTANTS } from './publish.mutants.js';
 import { RECOVERY_MUTANTS } from './recovery.mutants.js';
 import { RESERVE_MUTANTS } from './reserve.mutants.js';
 import { ROTATION_MUTANTS } from './rotation.mutants.js';
+import { ROW_LOCKS_MUTANTS } from './row-locks.mutants.js';
 import { SYNCED_MUTANTS } from './synced.mutants.js';
 import { TOPIC_MUTANTS } from './topic.mutants.js';
 import { TRIM_MUTANTS } from './trim.mutants.js';
@@ -47,4 +48,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...OWNERSHIP_MUTANTS,
   ...JOB_QUEUES_MUTANTS,
   ...JOB_SQL_MUTANTS,
+  ...ROW_LOCKS_MUTANTS,
 ];

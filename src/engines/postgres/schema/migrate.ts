@@ -39,7 +39,7 @@ export async function migrate(database: Database, migrations: readonly Migration
     ${migrations.map((migration) => stepOf(migration, schema) + firstRowOf(migration, schema)).join('\n')}
     ${afterwards}
   END $do$`;
-  await database.query(text, [], { bytes: MIGRATION_BYTES, isPatient: true });
+  await database.query(text, [], { bytes: MIGRATION_BYTES, lockTimeoutMs: 0 });
 }
 
 function objectsOf(schema: string): string {

@@ -14,6 +14,7 @@ import { CLAIMS } from './0001-claims.sql.js';
 import { LOGS } from './0001-logs.sql.js';
 import { NEWEST_HEAD } from './0002-newest-head.sql.js';
 import { EARLY_RELEASE, EARLY_RELEASE_VERSION } from './0006-early-release.sql.js';
+import { UNLOCKED_FLUSH, UNLOCKED_FLUSH_VERSION } from './0008-unlocked-flush.sql.js';
 import { hasVersionTable, migrate, type Migration } from './migrate.js';
 
 /** A node does not start on a higher version. */
@@ -28,10 +29,12 @@ const REQUIRED: readonly Migration[] = [
   },
 ];
 const HAS_NEWEST_HEAD = "(SELECT indnatts = 2 FROM pg_index WHERE indrelid = 'heads'::regclass AND indisprimary)";
+const HAS_UNLOCKED_FLUSH = "pg_get_functiondef(to_regproc('await_flush')) LIKE '%SKIP LOCKED%'";
 /** Every node works with and without these. They are recorded as negative versions, so older nodes still start. */
 const OPTIONAL: readonly Migration[] = [
   { version: -2, sql: NEWEST_HEAD, isPresent: HAS_NEWEST_HEAD },
   { version: EARLY_RELEASE_VERSION, sql: EARLY_RELEASE },
+  { version: UNLOCKED_FLUSH_VERSION, sql: UNLOCKED_FLUSH, isPresent: HAS_UNLOCKED_FLUSH },
 ];
 const MIN_SERVER_VERSION = 130_000;
 const TABLES = ['cluster', 'topics', 'heads', 'messages', 'staged', 'control', 'nodes', 'claims'];
@@ -85,7 +88,9 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
   const use = grantsOf(schema, user as string);
   const denied = (grant: string): MmmqError => deniedError(database, user as string, grant);
   try {
-    if (exists !== 't' || (await versionOf(database)) < VERSION) await migrate(database, [...REQUIRED, ...OPTIONAL]);
+    if (exists !== 't') await migrate(database, [...REQUIRED, ...OPTIONAL]);
+    // An emptied schema may be that of an older version, and this role may not own it.
+    else if ((await versionOf(database)) < VERSION) await migrate(database, REQUIRED);
     const found = await versionOf(database);
     if (found > VERSION) {
       const problem = `has version ${found} of schema ${schema}, but this mmmq knows only up to ${VERSION}`;
@@ -109,14 +114,16 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
 async function migrateOptional(database: Database, logger: EngineLogger): Promise<void> {
   const applied = (await database.query('SELECT version FROM broker_version')).map(([version]) => Number(version));
   const missing = OPTIONAL.filter(({ version }) => !applied.includes(version));
-  if (missing.length === 0) return;
-  await migrate(database, missing).catch((error: unknown) =>
+  try {
+    // One at a time, because any role can record those whose changes are present.
+    for (const migration of missing) await migrate(database, [migration]);
+  } catch (error) {
     logger.warn(
-      `schema ${database.options.schema} lacks an optional migration, so publishes slow down during long ` +
+      `schema ${database.options.schema} lacks an optional migration, so publishes can slow down during long ` +
         `transactions or with several nodes: ${errorMessage(error)}; ` +
         'to apply it, start a node as the owner of the tables while no dump runs',
-    ),
-  );
+    );
+  }
 }
 
 export function unusable(database: Database, problem: string): MmmqError {
