@@ -47,6 +47,11 @@ export interface LocalModuleAsyncOptions
 const BROKER_URL = 'http://local.invalid';
 /** The producer's default batch. */
 const BATCH = { maxMessages: 1000, maxBytes: 1024 * 1024 };
+/**
+ * The producer's highest limit on concurrent requests. On PostgreSQL, the request of a locked topic takes seconds, so a
+ * few such topics would reach the default. These requests need no socket.
+ */
+const MAX_REQUESTS_ON_POSTGRES = 1024;
 
 @Unlogged()
 @Module({})
@@ -196,6 +201,7 @@ function producerOptions(
     ...producer,
     broker: BROKER_URL,
     transport: new InProcessTransport(publishes),
+    connections: broker.engine === 'postgres' ? MAX_REQUESTS_ON_POSTGRES : undefined,
     clock: topicQueues.clock,
     observer: unheard,
     caller,
