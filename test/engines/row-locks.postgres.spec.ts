@@ -1,8 +1,10 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { Test } from '@nestjs/testing';
 import { Client } from 'pg';
 import { type Claim, ErrorCode } from '../../src/core/index.js';
 import { ConnectionPool } from '../../src/engines/postgres/connection-pool.js';
 import { grantsOf } from '../../src/engines/postgres/schema/index.js';
+import { MmmqModule, Producer } from '../../src/index.js';
 import { loadDump } from '../compatibility/database-dump.js';
 import { readTexts } from '../support/file-engine.js';
 import { newSchemaName, postgresEngine, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
@@ -35,15 +37,16 @@ afterEach(async () => {
 afterAll(() => server.stop());
 
 /** The topic `free` has the id 1. */
-async function node() {
-  const engine = postgresEngine(postgresOptions(url, schema, SMALL));
+async function node(options = {}) {
+  const logged: string[] = [];
+  const engine = postgresEngine(postgresOptions(url, schema, { ...SMALL, ...options }), logged);
   stops.push(() => engine.close());
   await engine.open();
   const free = await engine.create('free');
   const logs = [];
   for (let n = 0; n < LOCKED_TOPICS; n += 1) logs.push(await engine.create(`t${n}`));
   requests.mockClear();
-  return { engine, free, logs };
+  return { engine, free, logs, logged };
 }
 
 /** @returns a function that commits the transaction */
@@ -124,7 +127,7 @@ describe('with more locked topics than connections', () => {
 
 describe('a call to a locked topic', () => {
   it('fails after the timeout and stores nothing, and the next one does not wait on the server', async () => {
-    const { engine, logs } = await node();
+    const { engine, logs, logged } = await node();
     const unlock = await lock('heads');
     // Only the wait for a lock gets a short timeout, so that a busy machine fails nothing else.
     const timeout = jest.spyOn(engine.database, 'lockTimeoutMs', 'get');
@@ -135,6 +138,7 @@ describe('a call to a locked topic', () => {
     for (const text of ['b', 'c'])
       expect(await append(logs[1], text)).toMatchObject({ failure: { code: ErrorCode.APPEND_FAILED, message } });
     expect(countOf('FROM append(')).toBe(1);
+    expect(logged.filter((line) => line.includes('lock timeout'))).toEqual([message]);
     timeout.mockRestore();
     await unlock();
     expect([await first, await append(logs[1], 'd')]).toEqual([{ offsets: [0] }, { offsets: [0] }]);
@@ -172,6 +176,57 @@ describe('a call to a locked topic', () => {
     await begin('SELECT FROM topics FOR UPDATE');
     expect(await append(one.free, 'b')).toMatchObject({ failure: { code: ErrorCode.APPEND_FAILED } });
     expect(await sql(url, `SELECT FROM ${schema}.messages`)).toHaveLength(4);
+  });
+});
+
+it('MmmqModule publishes to a free topic while 40 others wait for their locks', async () => {
+  const store = { postgres: { url, schema, timeoutMs: 600_000 } };
+  const events = { producer: { timeoutMs: 600_000, deadlineMs: 600_000 } };
+  const app = await Test.createTestingModule({ imports: [MmmqModule.forRoot({ store, events })] }).compile();
+  stops.push(() => app.close());
+  await app.init();
+  const produce = (topic: string) => app.get(Producer).produce(topic, 'a');
+  const topics = Array.from({ length: 40 }, (_, n) => `t${n}`);
+  await Promise.all(topics.map(produce));
+  const unlock = await begin('SELECT FROM heads FOR UPDATE');
+  const receipts = Promise.all(topics.map(produce));
+  expect(await produce('free')).toMatchObject({ offset: 0 });
+  await unlock();
+  expect(await receipts).toMatchObject(topics.map(() => ({ offset: 1 })));
+});
+
+describe('locked claims', () => {
+  async function member() {
+    const { engine } = await node({ pollIntervalMs: 10 });
+    const claims: Claim[] = [];
+    // It keeps a revoked claim, so the test decides when claims move.
+    const membership = await engine.join('d', ['*'], (claim) => claims.push(claim));
+    return { engine, claims, membership };
+  }
+
+  it.each([
+    ['leaves', ({ membership }) => membership.leave(), false],
+    ['stops', ({ engine }) => engine.close(), true],
+  ])('move last when their node %s', async (_, end, followsCrash) => {
+    const old = await member();
+    await untilTrue(() => old.claims.length === LOCKED_TOPICS + 1);
+    const unlock = await lock('claims');
+    const { claims } = await member();
+    await end(old);
+    await untilTrue(() => claims.length > 0);
+    await untilWatched();
+    expect(claims.map((claim) => [claim.log.topic, claim.followsCrash])).toEqual([['free', false]]);
+
+    // The nodes do not keep each other busy meanwhile.
+    const version = () => sql(url, `SELECT claims_version FROM ${schema}.cluster`);
+    const before = await version();
+    requests.mockClear();
+    await untilTrue(() => countOf('xmax') >= 8);
+    expect(await version()).toEqual(before);
+
+    await unlock();
+    await untilTrue(() => claims.length === LOCKED_TOPICS + 1);
+    expect(new Set(claims.slice(1).map((claim) => claim.followsCrash))).toEqual(new Set([followsCrash]));
   });
 });
 

@@ -72,7 +72,7 @@ export class ChangeFeed implements LogContext {
     private readonly listener: FeedListener,
   ) {
     this.control = new PostgresControlStore(this);
-    this.locks = new RowLocks(database);
+    this.locks = new RowLocks(database, logger);
     this.appends = new SharedTransactions(database, this.locks, (calls) =>
       combineAppends(database.options.schema, calls),
     );

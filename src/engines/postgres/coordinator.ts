@@ -6,7 +6,8 @@ import type { Database, EngineLogger } from './database.js';
 import { ROLE_PREFIX, type Group } from './group.js';
 import type { Row, Value } from './pipeline.js';
 import type { PostgresTopicLog } from './postgres.topic-log.js';
-import { LOCK_CLUSTER, Session } from './session.js';
+import type { RowLocks } from './row-locks.js';
+import { IS_CLAIM_LOCKED, LOCK_CLUSTER, Session } from './session.js';
 
 const RETRY_MS = 250;
 const CHECK_MS = 1000;
@@ -23,9 +24,28 @@ const CLAIMS_PER_CALL = 1000;
 const MEMBERS_AND_EPOCHS = `SELECT name, memberships, NULL::bigint FROM nodes
   UNION ALL SELECT NULL, NULL, epoch FROM claims WHERE owner = $1`;
 const OTHER_MEMBERS = 'SELECT name, memberships FROM nodes WHERE name <> $1';
-/** The subquery reads the snapshot of the statement, which is from before the function changed the row. */
-const ACQUIRE = `SELECT o_topic, o_epoch, (SELECT owner IS NOT NULL FROM claims WHERE topic_id = o_topic AND name = $3)
-  FROM acquire($1, $2, $3, $4)`;
+/**
+ * It leaves out a locked claim, and returns it without an epoch unless a live node owns it. The subqueries read the
+ * snapshot of the statement, which is from before the function changed the row.
+ */
+const ACQUIRE = `WITH given AS MATERIALIZED (
+    SELECT topic, owner, is_locked FROM unnest($4::integer[]) topic LEFT JOIN LATERAL (
+      SELECT owner, ${IS_CLAIM_LOCKED} AS is_locked FROM claims WHERE topic_id = topic AND name = $3 LIMIT 1
+    ) claim ON true)
+  SELECT o_topic, o_epoch, (SELECT owner IS NOT NULL FROM claims WHERE topic_id = o_topic AND name = $3)
+  FROM acquire($1, $2, $3, ARRAY(SELECT topic FROM given WHERE is_locked IS NOT TRUE))
+  UNION ALL
+  SELECT topic, NULL, NULL FROM given WHERE is_locked AND NOT EXISTS (SELECT FROM nodes WHERE session = owner)`;
+/**
+ * It leaves out a locked claim, and returns its topic and name. `release` makes every node survey, so it is not called
+ * if all are locked.
+ */
+const RELEASE = `WITH given AS MATERIALIZED (
+    SELECT topic_id, name, epoch, ${IS_CLAIM_LOCKED} AS is_locked FROM claims
+    WHERE owner = $1 AND (epoch IN (SELECT unnest($2::bigint[]))) IS TRUE)
+  SELECT topic_id, name FROM given WHERE is_locked
+  UNION ALL
+  SELECT NULL, release($1, array_agg(epoch))::text FROM given WHERE NOT is_locked HAVING count(*) > 0`;
 
 /** Makes the rows of `claims` that this node owns match what is assigned to it. Nodes never talk to each other. */
 export class Coordinator {
@@ -52,10 +72,13 @@ export class Coordinator {
   private needsSurvey = true;
   /** Set when a missing claim may have become available. */
   private mayAcquire = true;
+  /** A survey finds the claims again that were left out because they were locked. */
+  private readonly onUnlocked = (): void => this.claimsChanged();
 
   /** @param topics grows as topics are created */
   constructor(
     private readonly database: Database,
+    private readonly locks: RowLocks,
     private readonly topics: readonly PostgresTopicLog[],
     private readonly logger: EngineLogger,
   ) {
@@ -194,7 +217,8 @@ export class Coordinator {
 
   private async releaseUnused(session: string): Promise<void> {
     for (const epochs of chunksOf([...this.unused])) {
-      await this.call('SELECT release($1, $2)', [session, textArray(epochs)]);
+      for (const [id, name] of await this.changeClaims(RELEASE, [session, textArray(epochs)]))
+        if (id !== null) this.locks.onReleased({ topicId: Number(id), dispatcher: name as string }, this.onUnlocked);
       for (const epoch of epochs) this.unused.delete(epoch);
       this.mayAcquire = true;
     }
@@ -203,9 +227,9 @@ export class Coordinator {
   private async acquire(session: string, group: Group): Promise<void> {
     for (const ids of chunksOf([...group.missing])) {
       const values = [session, this.round, group.name, textArray(ids)];
-      const rows = await this.database.transaction([LOCK_CLUSTER, { text: ACQUIRE, values }], { isUrgent: true });
-      for (const [id, epoch, wasOwned] of rows) {
-        if (this.session.id === session && this.groups.get(group.name) === group)
+      for (const [id, epoch, wasOwned] of await this.changeClaims(ACQUIRE, values)) {
+        if (epoch === null) this.locks.onReleased({ topicId: Number(id), dispatcher: group.name }, this.onUnlocked);
+        else if (this.session.id === session && this.groups.get(group.name) === group)
           this.grant(group, Number(id), epoch as string, wasOwned === 't');
         else this.claimsChanged();
       }
@@ -230,6 +254,10 @@ export class Coordinator {
       this.logger.error(`${group.name} cannot use its claim: ${errorMessage(error)}`);
       lease.revoked.addEventListener('abort', () => lease.release());
     }
+  }
+
+  private changeClaims(text: string, values: readonly Value[]): Promise<Row[]> {
+    return this.database.transaction([LOCK_CLUSTER, { text, values }], { isUrgent: true });
   }
 
   private call(text: string, values: readonly Value[]): Promise<Row[]> {

@@ -58,7 +58,7 @@ export class PostgresEngine implements Engine {
       messagesStaged: () => this.staging.messagesStaged(),
       serverChanged: () => this.coordinator.session.end(),
     });
-    this.coordinator = new Coordinator(this.database, this.feed.topics, logger);
+    this.coordinator = new Coordinator(this.database, this.feed.locks, this.feed.topics, logger);
     this.commits = new SharedTransactions(this.database, this.feed.locks, combineCheckpoints);
     this.staging = new PostgresStaging(this.feed, this);
   }

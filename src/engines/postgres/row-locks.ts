@@ -2,7 +2,7 @@ import { inBackground, Loop, monotonicMs } from '../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import { textArray } from './array-values.js';
 import type { SendGuard } from './connection-pool.js';
-import { type Database, isLockTimeout, LOCK_HINT, WITHOUT_SYNC } from './database.js';
+import { type Database, type EngineLogger, isLockTimeout, LOCK_HINT, WITHOUT_SYNC } from './database.js';
 import { followsCommit, type Row, type Statement } from './pipeline.js';
 
 /** A topic's row of `heads`, or with a dispatcher, its row of `claims`. */
@@ -14,8 +14,10 @@ export interface TopicRow {
 interface WatchedRow extends TopicRow {
   readonly sinceMs: number;
   readonly waiters: Set<Waiter>;
+  readonly listeners: Set<() => void>;
   /** The id of the transaction that had the lock at the last check. */
   holder?: string | undefined;
+  isLogged?: boolean;
 }
 
 interface Waiter {
@@ -25,7 +27,7 @@ interface Waiter {
 }
 
 /** A node holds a row's lock for a few milliseconds. A longer lock is probably that of an open transaction. */
-const LONG_LOCK_MS = 250;
+export const LONG_LOCK_MS = 250;
 const MAX_CHECK_INTERVAL_MS = 100;
 const IDLE_MS = 60_000;
 /** Stands for the result of an attempt that has certainly stored nothing. */
@@ -56,7 +58,10 @@ export class RowLocks {
   });
   private reportedAtMs = -Infinity;
 
-  constructor(private readonly database: Database) {}
+  constructor(
+    private readonly database: Database,
+    private readonly logger: EngineLogger,
+  ) {}
 
   /**
    * Runs a transaction that locks the row.
@@ -96,6 +101,11 @@ export class RowLocks {
     }
   }
 
+  /** Calls the listener once, when the row's lock may have ended. */
+  onReleased(row: TopicRow, listener: () => void): void {
+    this.watch(row, monotonicMs()).listeners.add(listener);
+  }
+
   /** Call it once the database is marked as closed. The calls that still wait then fail. */
   async stop(): Promise<void> {
     await this.loop.stop();
@@ -118,7 +128,7 @@ export class RowLocks {
     const key = `${topicId} ${dispatcher ?? ''}`;
     const known = this.watched.get(key);
     if (known !== undefined) return known;
-    const row: WatchedRow = { topicId, dispatcher, sinceMs, waiters: new Set() };
+    const row: WatchedRow = { topicId, dispatcher, sinceMs, waiters: new Set(), listeners: new Set() };
     this.watched.set(key, row);
     // A check serves many callers.
     inBackground(() => this.loop.start(0));
@@ -159,13 +169,18 @@ export class RowLocks {
     return pauseMs;
   }
 
-  private rejectOverdue({ topicId, dispatcher, holder, waiters }: WatchedRow): void {
+  private rejectOverdue(row: WatchedRow): void {
+    const { topicId, dispatcher, holder, waiters } = row;
     for (const waiter of waiters) {
       if (monotonicMs() < waiter.deadlineMs) continue;
       const table = dispatcher === undefined ? 'heads' : 'claims';
       const problem = `lock timeout: transaction ${holder} has locked a row of ${table} with topic_id ${topicId}`;
+      const error = new MmmqError(ErrorCode.IO, `${this.database.name} failed: ${problem}${LOCK_HINT}`);
+      // A producer is only told that the storage has failed.
+      if (row.isLogged !== true) this.logger.warn(error.message);
+      row.isLogged = true;
       waiters.delete(waiter);
-      waiter.reject(new MmmqError(ErrorCode.IO, `${this.database.name} failed: ${problem}${LOCK_HINT}`));
+      waiter.reject(error);
     }
   }
 
@@ -177,9 +192,10 @@ export class RowLocks {
     stalled.report([...this.watched.values()].flatMap(({ holder }) => holder ?? []));
   }
 
-  private release(key: string, { waiters }: WatchedRow): void {
+  private release(key: string, { waiters, listeners }: WatchedRow): void {
     this.watched.delete(key);
     for (const { resolve } of waiters) resolve();
+    for (const listener of listeners) listener();
   }
 
   private releaseAll(): void {

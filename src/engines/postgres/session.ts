@@ -1,9 +1,10 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { Loop, RunningTimer } from '../../common/async/index.js';
-import type { Database, EngineLogger } from './database.js';
+import { type Database, type EngineLogger, isLockTimeout } from './database.js';
 import type { Statement } from './pipeline.js';
 import { settingName } from './postgres.options.js';
+import { LONG_LOCK_MS } from './row-locks.js';
 
 /** The node stops using its claims after this part of the lease, well before another node can get them. */
 const TRUSTED_SHARE = 0.75;
@@ -12,6 +13,15 @@ const RETRY_MS = 250;
 
 /** Comes first in a transaction that changes several claims. */
 export const LOCK_CLUSTER: Statement = { text: 'SELECT FROM cluster FOR UPDATE' };
+/**
+ * A condition on a row of `claims`, which locks the row if it is free. A transaction that has locked `cluster` must not
+ * wait long for a claim, because all nodes would wait behind it.
+ */
+export const IS_CLAIM_LOCKED: string = `(SELECT true FROM claims same
+  WHERE same.topic_id = claims.topic_id AND same.name = claims.name FOR UPDATE SKIP LOCKED) IS NULL`;
+/** A claim that keeps its owner tells the next holder of a crash. */
+const RELEASE_ALL = 'UPDATE claims SET owner = NULL, epoch = NULL WHERE owner = $1';
+const RELEASE_UNLOCKED = `${RELEASE_ALL} AND NOT (${IS_CLAIM_LOCKED})`;
 const START = 'SELECT start_session($1, $2, $3, $4, $5)';
 /**
  * No lease is longer than 10 minutes. One that ends later was written while the database's clock was ahead, and would
@@ -114,14 +124,17 @@ export class Session {
   /** Lets other nodes take over without waiting for the lease, if the database is available. */
   async close(): Promise<void> {
     await this.loop.stop();
-    // A claim that keeps its owner tells the next holder of a crash.
-    const release = {
-      text: 'UPDATE claims SET owner = NULL, epoch = NULL WHERE owner = $1',
-      values: [this.id ?? null],
-    };
+    const values = [this.id ?? null];
     const remove = { text: 'SELECT remove_nodes($1)', values: [this.node] };
     this.end();
-    if (this.hasRow) await this.database.transaction([LOCK_CLUSTER, release, remove]).catch(() => undefined);
+    if (!this.hasRow) return;
+    const leave = (text: string): Statement[] => [LOCK_CLUSTER, { text, values }, remove];
+    try {
+      // A short lock may be this node's last checkpoint.
+      await this.database.transaction(leave(RELEASE_ALL), { lockTimeoutMs: LONG_LOCK_MS });
+    } catch (error) {
+      if (isLockTimeout(error)) await this.database.transaction(leave(RELEASE_UNLOCKED)).catch(() => undefined);
+    }
   }
 
   private get trustedMs(): number {
