@@ -29,6 +29,7 @@ export interface StoredJob {
   readonly attemptsMade: number;
   /** The attempt that its result or its error names. */
   readonly finishedBy: number | undefined;
+  readonly failedReason?: string | undefined;
 }
 
 /** A job's name ends with what its processor does. */
@@ -80,7 +81,8 @@ function* addViolations(history: readonly Entry[], copies: Map<string, StoredJob
 function* finishViolations(stored: StoredJob, entries: readonly Entry[]): Generator<string> {
   const { job, state, attemptsMade, attemptsStarted, finishedBy } = stored;
   const expected = expectedEndOf(job);
-  if (state !== expected.state) return yield `${job} is ${state}, not ${expected.state}`;
+  const reason = stored.failedReason ? ` (${stored.failedReason})` : '';
+  if (state !== expected.state) return yield `${job} is ${state}, not ${expected.state}${reason}`;
   if (attemptsMade !== expected.attemptsMade)
     yield `${job} has ended ${attemptsMade} attempts, not ${expected.attemptsMade}`;
   if (finishedBy !== attemptsStarted)

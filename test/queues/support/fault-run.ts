@@ -209,7 +209,7 @@ export class FaultRun {
 async function storedJobs(queue: Queue, state: (typeof STATES)[number]): Promise<StoredJob[]> {
   return (await queue.getJobs([state])).map(({ name, id = '', attemptsStarted, attemptsMade, ...job }) => {
     const finishedBy = Number(state === 'failed' ? job.failedReason : job.returnvalue) || undefined;
-    return { job: name, id, state, attemptsStarted, attemptsMade, finishedBy };
+    return { job: name, id, state, attemptsStarted, attemptsMade, finishedBy, failedReason: job.failedReason };
   });
 }
 
