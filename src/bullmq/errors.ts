@@ -46,6 +46,12 @@ export function codeOf(refusal: Refusal): number {
   return WORDINGS[refusal][0] ?? 0;
 }
 
+/** Whether a message says that a call was refused because the job's lock was missing. */
+export function isMissingLock(message: string, jobId: string): boolean {
+  const [, messageOf] = WORDINGS['missing-lock'];
+  return message.startsWith(messageOf(jobId, { command: '' }));
+}
+
 /** A rejection handler that words a refusal as BullMQ does. */
 export function asBullmqError(call: CallName): (error: unknown) => never {
   return (error) => {

@@ -17,6 +17,7 @@ import {
   type FailureFields,
   type Finish,
   type KeepRule,
+  RefusedError,
   type Taken,
   type Taker,
 } from '../queues/model/index.js';
@@ -25,7 +26,7 @@ import { AttemptSupervisor, type SupervisionOptions } from './attempt-supervisor
 import { watchCancellations } from './cancel-watch.js';
 import type { Retention } from './connection.options.js';
 import { finite, keepRuleOf, nextJobOf } from './conversions.js';
-import { asBullmqError } from './errors.js';
+import { asBullmqError, isMissingLock } from './errors.js';
 import { FreeSlots } from './free-slots.js';
 import { sendFailure } from './long-failures.js';
 import { ReadingBackend } from './reading.backend.js';
@@ -42,6 +43,8 @@ type Removal = boolean | number | KeepJobs;
 type Finished = Promise<{ result: unknown[] | undefined; finishedOn: number }>;
 
 const DEFAULT_LOCK_MS = 30_000;
+/** A call with this token skips the check of the lock. */
+const ANY_TOKEN = '0';
 const MS_PER_SECOND = 1_000;
 const FINISH_ERROR = asBullmqError({ command: 'moveToFinished', state: 'active' });
 /** BullMQ passes on only the `message` of what was thrown. */
@@ -183,7 +186,7 @@ export abstract class WorkingBackend extends ReadingBackend {
     const failure = failureOf({ ...fields, failedReason });
     // The worker's `failed` listeners get this object.
     job.failedReason = failure.failedReason as string;
-    const failing = sendFailure(failure, (sent) =>
+    const failing = endAttempt(finish.id, token, failure, (sent) =>
       this.call('fail', this.qualifiedName, finish, sent, job.opts.attempts ?? 0),
     );
     const taken = await this.#claim(failing, FINISH_ERROR);
@@ -194,7 +197,7 @@ export abstract class WorkingBackend extends ReadingBackend {
     jobId: string,
     timestamp: number,
     delay: number,
-    token: string = '0',
+    token: string = ANY_TOKEN,
     { skipAttempt, fieldsToUpdate, fetchNext }: MoveToDelayedOpts = {},
   ): Promise<unknown[] | undefined> {
     const options = {
@@ -204,7 +207,7 @@ export abstract class WorkingBackend extends ReadingBackend {
       countsAsAttempt: skipAttempt !== true,
       next: this.#next(token, fetchNext),
     };
-    const delaying = sendFailure(failureOf(fieldsToUpdate), (sent) =>
+    const delaying = endAttempt(jobId, token, failureOf(fieldsToUpdate), (sent) =>
       this.call('delayActive', this.qualifiedName, jobId, token, { ...sent, ...options }),
     );
     const taken = await this.#claim(delaying, asBullmqError({ command: 'moveToDelayed', state: 'active' }));
@@ -212,13 +215,13 @@ export abstract class WorkingBackend extends ReadingBackend {
     return this.#nextJobOf({ ...taken, nextDueAt: 0 }, token);
   }
 
-  retryJob(jobId: string, lifo: boolean, token: string = '0', opts: RetryJobOpts = {}): Promise<void> {
-    return sendFailure(failureOf(opts.fieldsToUpdate), (sent) =>
+  retryJob(jobId: string, lifo: boolean, token: string = ANY_TOKEN, opts: RetryJobOpts = {}): Promise<void> {
+    return endAttempt(jobId, token, failureOf(opts.fieldsToUpdate), (sent) =>
       this.call('retryActive', this.qualifiedName, jobId, token, Boolean(lifo), sent),
     ).catch(asBullmqError({ command: 'retryJob', state: 'active' }));
   }
 
-  moveJobFromActiveToWait(jobId: string, token: string = '0'): Promise<number> {
+  moveJobFromActiveToWait(jobId: string, token: string = ANY_TOKEN): Promise<number> {
     return this.call('returnActive', this.qualifiedName, jobId, token).catch(
       asBullmqError({ command: 'moveJobFromActiveToWait', state: 'active' }),
     );
@@ -312,6 +315,22 @@ export abstract class WorkingBackend extends ReadingBackend {
       next: this.#next(token, fetchNext),
     };
   }
+}
+
+/**
+ * If a completion is refused because the lock has expired, BullMQ tries to fail the job with that error. Redis refuses
+ * that too, so the job stalls and runs again. Here an outage can make the lock valid again between the two calls, and
+ * a job that has succeeded would fail for good. So that failure is refused without being sent.
+ */
+function endAttempt<Result>(
+  jobId: string,
+  token: string,
+  failure: FailureFields,
+  send: (failure: FailureFields) => Promise<Result>,
+): Promise<Result> {
+  if (token !== ANY_TOKEN && isMissingLock(failure.failedReason ?? '', jobId))
+    return Promise.reject(new RefusedError('missing-lock', jobId));
+  return sendFailure(failure, send);
 }
 
 /** A processor can throw anything, so the reason may not be a string. */
