@@ -10,6 +10,15 @@ describe.each([
   ['a child process', false],
   ['a worker thread', true],
 ])('a processor in %s', (_place, useWorkerThreads) => {
+  /** On a busy machine, a sandbox can take longer to start than it gets to react to an abort. */
+  async function withStartedSandbox() {
+    const [queue, events] = [memory.queue(), await memory.events()];
+    const jobTimeoutMs = ({ data }) => (data.waits ? 50 : undefined);
+    const worker = memory.worker(PROCESSOR, { useWorkerThreads, jobTimeoutMs });
+    await (await queue.add('job', {})).waitUntilFinished(events);
+    return { queue, events, worker };
+  }
+
   it('fails only the job that ends it, and stores what the next one reports', async () => {
     const [queue, events] = [memory.queue(), await memory.events()];
     const fatal = await queue.add('job', { exits: true });
@@ -25,11 +34,10 @@ describe.each([
   });
 
   it('gets the abort of a timeout', async () => {
-    const [queue, events] = [memory.queue(), await memory.events()];
+    const { queue, events, worker } = await withStartedSandbox();
     const job = await queue.add('job', { waits: true });
-    const worker = memory.worker(PROCESSOR, { useWorkerThreads, jobTimeoutMs: 50 });
     await expect(job.waitUntilFinished(events)).rejects.toThrow('did not finish within 50 ms');
-    await untilTrue(async () => (await queue.getJobLogs('1')).logs[0] === 'aborted');
+    await untilTrue(async () => (await queue.getJobLogs(job.id)).logs[0] === 'aborted');
     await worker.close();
   });
 
@@ -51,10 +59,9 @@ describe.each([
   });
 
   it('keeps a sandbox that has reacted to the abort, and runs the next job in it', async () => {
-    const [queue, events] = [memory.queue(), await memory.events()];
-    const jobTimeoutMs = ({ data }) => (data.waits ? 50 : undefined);
-    const worker = memory.worker(PROCESSOR, { useWorkerThreads, jobTimeoutMs });
-    await queue.add('job', { waits: true });
+    const { queue, events, worker } = await withStartedSandbox();
+    const job = await queue.add('job', { waits: true });
+    await expect(job.waitUntilFinished(events)).rejects.toThrow('did not finish within 50 ms');
     await untilTrue(() => worker['childPool'].getAllFree().length === 1);
     const slow = await queue.add('job', { sleepsMs: 1_500 });
     await expect(slow.waitUntilFinished(events)).resolves.toBe('slept');
