@@ -6,6 +6,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import { ignore, whenConnected } from '../async/index.js';
 import { mountAt } from '../linux/index.js';
+import { isEarlyBun } from '../packaging/index.js';
 import { thisMachine } from './machine.js';
 import { NamedPipes, type PrivateListener, type SocketKind } from './named-pipes.js';
 import { isOwn } from './own-user.js';
@@ -78,7 +79,7 @@ export class PrivateSockets {
     if (this.#pipes !== undefined) return this.#pipes.listen(kind, onConnection);
     const name = `${kind}-${randomBytes(6).toString('hex')}`;
     const path = join(this.path, name);
-    const server = createServer((socket) => onConnection(socket.on('error', ignore).unref())).unref();
+    const server = createServer((socket) => onConnection(closingWithPeer(socket).unref())).unref();
     await this.#inside(async (directory) => {
       // Without `exclusive`, the primary of a cluster would own the socket.
       await once(server.listen({ path: join(directory, name), exclusive: true }), 'listening');
@@ -185,8 +186,15 @@ function mountNameOf(path: string): string {
   return mount === undefined ? 'its file system' : `the mount at ${mount.point} (${mount.type})`;
 }
 
+/** The users of a socket learn only from its `close` event that the peer is gone. */
+function closingWithPeer(socket: Socket): Socket {
+  // On Bun 1.3, a write to a dead peer never fails. The socket would wait for that write, and never close.
+  if (isEarlyBun()) socket.once('end', () => socket.destroy());
+  return socket.on('error', ignore);
+}
+
 async function connectTo(path: string, kind: SocketKind): Promise<Socket | undefined> {
-  const socket = connect(path).on('error', ignore);
+  const socket = closingWithPeer(connect(path));
   try {
     await whenConnected(socket);
     return socket.unref();

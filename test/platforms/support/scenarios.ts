@@ -5,9 +5,12 @@ import { expect, it } from '@jest/globals';
 import type { Files } from './applications.js';
 import { findProgram, run } from './programs.js';
 
-const program = (name: string) => readFileSync(join(import.meta.dirname, '../programs', name), 'utf8');
+export const programText = (name: string) => readFileSync(join(import.meta.dirname, '../programs', name), 'utf8');
 
-export const SCENARIO_FILES: Files = { 'scenarios.mjs': program('scenarios.mjs'), 'member.mjs': program('member.mjs') };
+export const SCENARIO_FILES: Files = {
+  'scenarios.mjs': programText('scenarios.mjs'),
+  'member.mjs': programText('member.mjs'),
+};
 
 /** The scenarios of `programs/scenarios.mjs`, by what each shows. */
 const SCENARIOS = {
