@@ -12,7 +12,7 @@ import { watchBusyCores } from './busy-cores.mjs';
 import { PLAN_VARIABLE } from './plan.mjs';
 import { clearReports, hasRunFinished, readResults, writeLaneReport } from './reports.mjs';
 import { evidenceOutcome, jestOutcomes, laneOutcome, NOT_RUN, summaryOf } from './results.mjs';
-import { select, USAGE } from './selection.mjs';
+import { select, sweepVariables, USAGE } from './selection.mjs';
 import { prepareLane, stopServers } from './setup.mjs';
 
 /** Jest's default leaves one core idle, which is half of a small machine. The limit bounds memory and connections. */
@@ -63,6 +63,10 @@ try {
 }
 
 console.log(`lanes: ${selection.lanes.join(', ')}`);
+for (const [name, value] of Object.entries(sweepVariables(selection.part, ROOT))) {
+  process.env[name] ??= value;
+  console.log(`${name}=${process.env[name]}`);
+}
 clearReports(selection.lanes);
 const runtimes = {};
 const outcomes = [];

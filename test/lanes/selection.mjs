@@ -7,6 +7,8 @@ import { OUTSIDE_GATE } from './outside-gate.mjs';
 const NAMES = Object.keys(LANES);
 /** Generated folders, and the sample applications, whose tests the package lane runs after it has installed them. */
 const WITHOUT_SPECS = /^(\..*|node_modules|dist|reports|nest-new)$/;
+/** How many hexadecimal digits of the commit make the seed. Sweeps multiply it, so it stays small. */
+const SEED_DIGITS = 4;
 
 export const USAGE = `usage: node test/lanes/run.mjs <selection> [arguments for Jest]
   <lane>[,<lane>]         whole lanes: ${NAMES.join(', ')}
@@ -74,6 +76,13 @@ export function changedPaths(base, root) {
   const changed = git('diff', '--name-only', '--no-renames', '-z', ancestor);
   const untracked = git('ls-files', '--others', '--exclude-standard', '-z');
   return `${changed}${untracked}`.split('\0').filter((path) => path !== '');
+}
+
+/** The variables of test/support/sweep-budget.ts. Only the gate limits the sweeps, and seeds them from the commit. */
+export function sweepVariables(part, root) {
+  if (part !== 'gate') return {};
+  const commit = execFileSync('git', ['rev-parse', 'HEAD'], { cwd: root, encoding: 'utf8' });
+  return { MMMQ_LIMIT_SWEEPS: '1', MMMQ_CRASH_SEED: String(Number.parseInt(commit.slice(0, SEED_DIGITS), 16)) };
 }
 
 function namesIn(list) {

@@ -1,0 +1,21 @@
+/*
+ * A sweep tries many random or generated cases. In the gate it gets a time limit, and a seed from the commit, so that
+ * successive commits try different cases. Everywhere else it has its full size and a fixed seed.
+ */
+
+/** The seed of every sweep. The gate prints its own. */
+export const SWEEP_SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? 1);
+
+/** How long a sweep may go on starting new cases: `gateMs` in the gate, and without a limit in a whole lane. */
+export function sweepLimitMs(gateMs: number): number {
+  return process.env['MMMQ_LIMIT_SWEEPS'] === '1' ? gateMs : Infinity;
+}
+
+/** Yields the cases until the limit has passed, and always the first. */
+export function* withinSweepLimit<Case>(gateMs: number, cases: Iterable<Case>): Generator<Case> {
+  const endMs = performance.now() + sweepLimitMs(gateMs);
+  for (const each of cases) {
+    yield each;
+    if (performance.now() >= endMs) return;
+  }
+}
