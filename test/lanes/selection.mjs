@@ -82,7 +82,7 @@ export function changedPaths(base, root) {
 export function sweepVariables(part, root) {
   if (part !== 'gate') return {};
   const commit = execFileSync('git', ['rev-parse', 'HEAD'], { cwd: root, encoding: 'utf8' });
-  return { MMMQ_LIMIT_SWEEPS: '1', MMMQ_CRASH_SEED: String(Number.parseInt(commit.slice(0, SEED_DIGITS), 16)) };
+  return { MMMQ_LIMIT_SWEEPS: '1', MMMQ_SWEEP_SEED: String(Number.parseInt(commit.slice(0, SEED_DIGITS), 16)) };
 }
 
 function namesIn(list) {

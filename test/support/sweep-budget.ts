@@ -3,8 +3,8 @@
  * successive commits try different cases. Everywhere else it has its full size and a fixed seed.
  */
 
-/** The seed of every sweep. The gate prints its own. */
-export const SWEEP_SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? 1);
+/** The gate sets and prints `MMMQ_SWEEP_SEED`. `MMMQ_CRASH_SEED` also seeds the property tests. */
+export const SWEEP_SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? process.env['MMMQ_SWEEP_SEED'] ?? 1);
 
 /** How long a sweep may go on starting new cases: `gateMs` in the gate, and without a limit in a whole lane. */
 export function sweepLimitMs(gateMs: number): number {
