@@ -5,8 +5,7 @@ import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from '../topic-queue/i
 import type { Dispatcher } from './dispatcher.js';
 
 /**
- * The dispatchers of one `DispatcherModule.forRootAsync`. They are unknown until the factory runs, which is too late to
- * create a provider for each, so this provider forwards hooks and events to them.
+ * Dispatchers that are unknown until a factory runs, which is too late to create a provider for each.
  */
 export class DispatcherGroup implements OnApplicationBootstrap {
   /**
@@ -37,7 +36,10 @@ export class DispatcherGroup implements OnApplicationBootstrap {
   onApplicationBootstrap(): void {
     for (const dispatcher of this.dispatchers) dispatcher.onApplicationBootstrap();
   }
+}
 
+/** The dispatchers of one `DispatcherModule.forRootAsync`. Those of `@MessageListener` do not use the emitter. */
+export class SubscribedDispatcherGroup extends DispatcherGroup {
   @OnEvent(TOPIC_QUEUE_INITIALIZED)
   onTopicQueueInitialized(event: TopicQueueInitialized): void {
     for (const dispatcher of this.dispatchers) dispatcher.onTopicQueueInitialized(event);

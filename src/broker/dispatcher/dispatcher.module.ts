@@ -15,7 +15,7 @@ import { distinctModule } from '../../common/options/index.js';
 import type { ConsumerClient } from '../../core/index.js';
 import { dispatcherSettings, type DispatcherDefinition } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
-import { DispatcherGroup } from './dispatcher-group.js';
+import { DispatcherGroup, SubscribedDispatcherGroup } from './dispatcher-group.js';
 import { getDispatcherToken } from './dispatcher.decorators.js';
 import { dispatcherOf, type DispatcherSource } from './dispatcher.js';
 import { logger } from './dispatcher.runtime.js';
@@ -89,7 +89,7 @@ export class DispatcherModule implements OnApplicationShutdown {
         provide: DispatcherGroup,
         inject: [definitions, { token: CONSUMER_CLIENT, optional: true }],
         useFactory: (given: readonly DispatcherDefinition[], client?: ConsumerClient) =>
-          new DispatcherGroup(
+          new SubscribedDispatcherGroup(
             dispatcherSettings(given, 'DispatcherModule.forRootAsync').map((settings) =>
               dispatcherOf(settings, client, options.source),
             ),

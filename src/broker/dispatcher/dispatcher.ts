@@ -44,6 +44,9 @@ import { concurrencyOf } from './worker-group.js';
  */
 export type DispatcherSource = 'settings' | 'code' | 'api';
 
+/** The key that `@OnEvent` sets on a method. Version 2 of its package does not export it. */
+const EVENT_LISTENER_METADATA = 'EVENT_LISTENER_METADATA';
+
 /** One append and one commit serve many jobs. */
 const QUEUE_BATCH: DispatcherBatch = { maxMessages: 100, maxBytes: 1024 * 1024 };
 
@@ -268,6 +271,18 @@ export class Dispatcher implements OnApplicationBootstrap {
   @OnEvent(TOPIC_QUEUE_INITIALIZED)
   onTopicQueueInitialized({ topicQueue }: TopicQueueInitialized): void {
     if (this.matches(topicQueue.topic)) this.currentRun?.subscribe(topicQueue);
+  }
+
+  /**
+   * The broker also passes each topic directly, so that delivery does not depend on the application's emitter. An
+   * override in a subclass may not expect a repeat, so it is skipped if the emitter has called it.
+   * @internal
+   */
+  ensureAnnounced(event: TopicQueueInitialized, isEmitted: boolean): void {
+    const method = this.onTopicQueueInitialized;
+    const isOverride = method !== Dispatcher.prototype.onTopicQueueInitialized;
+    if (isEmitted && isOverride && Reflect.hasMetadata(EVENT_LISTENER_METADATA, method)) return;
+    return this.onTopicQueueInitialized(event);
   }
 
   /**

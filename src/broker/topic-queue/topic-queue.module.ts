@@ -1,8 +1,8 @@
 import { type DynamicModule, Inject, Module } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
-import { EventEmitterModule } from '@nestjs/event-emitter';
 import { FailedStartModule, Unlogged } from '../../common/lifecycle/index.js';
 import { runStartupChecks } from '../../common/options/index.js';
+import { EMITTER_MODULE } from './emitter.module.js';
 import { TopicQueueService } from './topic-queue.service.js';
 
 /** Provides the topic queues on top of a storage engine. */
@@ -23,7 +23,7 @@ export class TopicQueueModule {
   static register(storage: DynamicModule, settings: DynamicModule): DynamicModule {
     return {
       module: TopicQueueModule,
-      imports: [EventEmitterModule.forRoot(), storage, settings],
+      imports: [EMITTER_MODULE, storage, settings],
       providers: [TopicQueueService],
       exports: [TopicQueueService, storage],
     };

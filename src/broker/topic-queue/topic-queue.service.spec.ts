@@ -170,20 +170,6 @@ describe('TopicQueueService', () => {
     expect(topics).toEqual(['order.created', 'order.paid', 'order.sent']);
   });
 
-  it('fails startup if the listeners cannot be attached, since nothing would be delivered', async () => {
-    const listeners = new EventEmitterReadinessWatcher();
-    const service = new TopicQueueService(
-      new MemoryEngine(),
-      new EventEmitter2(),
-      listeners,
-      brokerSettings({}, 'a test'),
-    );
-    await service.onModuleInit();
-    listeners.setErrored(new Error('no listeners'));
-
-    await expect(service.onApplicationBootstrap()).rejects.toThrow('no listeners');
-  });
-
   it('lets concurrent first messages of a topic share one creation', async () => {
     const engine = new MemoryEngine();
     const gate = new Gate();

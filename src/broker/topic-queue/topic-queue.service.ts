@@ -35,13 +35,14 @@ import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import type { GroupCommitListener } from './append-queue.js';
 import { IdempotencyMemory } from './idempotency-memory.js';
 import { TopicQueueServiceState } from './topic-queue-service.state.js';
-import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from './topic-queue.events.js';
+import { exactListeners, TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from './topic-queue.events.js';
 import { TopicQueue } from './topic-queue.js';
 
 /** Creating a topic takes several directory syncs, which compete with appends. */
 const MAX_CONCURRENT_CREATIONS = 8;
-/** Each dispatcher listens on the application's emitter, which by default warns of a leak above ten listeners. */
-const MAX_LISTENERS = 1_000;
+
+/** @param isEmitted false if the emitter has no listeners for the event, because it is mocked or cleared */
+type DirectListener = (event: TopicQueueInitialized, isEmitted: boolean) => unknown;
 
 /**
  * All topic queues of the broker: those found at startup and those that any node has created since.
@@ -69,6 +70,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   private readonly logger = new SafeLogger(new Logger(TopicQueueService.name));
   private readonly idempotencyMemory: IdempotencyMemory;
   private readonly maxTopics: number;
+  private readonly directListeners: DirectListener[] = [];
   private readonly byTopic = new Map<string, TopicQueue>();
   private readonly creations = new Map<string, Promise<TopicQueue>>();
   /** The topics of `creations` that the engine has not reported yet. */
@@ -94,9 +96,6 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   ) {
     this.idempotencyMemory = new IdempotencyMemory(topics.maxIds);
     this.maxTopics = topics.maxCount;
-    // 0 is no limit.
-    const maxListeners = events.getMaxListeners();
-    if (maxListeners > 0) events.setMaxListeners(Math.max(maxListeners, MAX_LISTENERS));
   }
 
   /**
@@ -133,6 +132,11 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
 
   topicQueue(topic: string): TopicQueue | undefined {
     return this.byTopic.get(topic);
+  }
+
+  /** @internal calls the listener for each later announcement, after the emitter's listeners */
+  onAnnouncement(listener: DirectListener): void {
+    this.directListeners.push(listener);
   }
 
   /** @internal see {@link Engine.join}; the callback also gets the claimed topic's queue */
@@ -327,11 +331,9 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
    * sequentially, so awaiting a later one would deadlock. In that case the announcements follow when it completes.
    */
   async onApplicationBootstrap(): Promise<void> {
-    const listening = this.listeners.waitUntilReady();
-    listening
-      .then(() => this.announceAll())
-      .catch((error: unknown) => this.logger.error(`cannot announce the topic queues to listeners: ${String(error)}`));
-    await Promise.race([listening, Promise.resolve()]);
+    const announce = (): void => this.announceAll();
+    // Delivery does not depend on the emitter, so it also begins if the listeners cannot be attached.
+    await Promise.race([this.listeners.waitUntilReady().then(announce, announce), Promise.resolve()]);
   }
 
   private announceAll(): void {
@@ -341,11 +343,13 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
 
   /**
    * Calls each listener separately, so that a failing one affects neither the publish nor other listeners. `emit` would
-   * skip the listeners after one that throws, and a dispatcher that misses a topic never delivers it.
+   * skip the listeners after one that throws.
    */
   private announce(topicQueue: TopicQueue): void {
     const event = new TopicQueueInitialized(topicQueue);
-    for (const listener of this.events.listeners(TOPIC_QUEUE_INITIALIZED)) void this.notify(listener, event);
+    const subscribed = exactListeners(this.events);
+    for (const listener of subscribed) void this.notify(listener, event);
+    for (const listener of this.directListeners) void this.notify(() => listener(event, subscribed.length > 0), event);
   }
 
   private async notify(

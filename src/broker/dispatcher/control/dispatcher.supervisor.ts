@@ -1,9 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { OnEvent } from '@nestjs/event-emitter';
 import { backoffMs, systemClock, WaitEnd, Isolation } from '../../../common/async/index.js';
 import { ENGINE, errorMessage, TopicPattern, type Claim, type Engine } from '../../../core/index.js';
 import { accessOf, dispatcherSettings, Secrets, type DispatcherSettings } from '../../settings/index.js';
-import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized, TopicQueueService } from '../../topic-queue/index.js';
+import { TopicQueueService } from '../../topic-queue/index.js';
 import { FailureReason } from '../consumer-client/index.js';
 import { dispatcherOf, targetOf, type Dispatcher } from '../dispatcher.js';
 import { logger, type DispatcherRuntime } from '../dispatcher.runtime.js';
@@ -106,6 +105,13 @@ export class DispatcherSupervisor {
     for (const dispatcher of own) dispatcher.attach(runtime, this.secrets);
     const declared = this.isGuest ? [] : own;
     if (this.isGuest) this.idle = own;
+    // A listener for each, so that a subclass that throws keeps no topic from the others.
+    for (const dispatcher of own)
+      this.topicQueues.onAnnouncement((event, isEmitted) => dispatcher.ensureAnnounced(event, isEmitted));
+    this.topicQueues.onAnnouncement((event) => {
+      this.isAnnouncing = true;
+      for (const { dispatcher } of this.runTime.values()) dispatcher.onTopicQueueInitialized(event);
+    });
     this.runtime = runtime;
     this.declared = new Map(declared.map((dispatcher) => [dispatcher.name.toLowerCase(), dispatcher]));
     this.all = declared;
@@ -190,13 +196,6 @@ export class DispatcherSupervisor {
       await this.engine.forget(name, topic);
       await this.retries.forget(name, topic);
     }
-  }
-
-  /** Run-time dispatchers are not providers, so they get the event from here. */
-  @OnEvent(TOPIC_QUEUE_INITIALIZED)
-  onTopicQueueInitialized(event: TopicQueueInitialized): void {
-    this.isAnnouncing = true;
-    for (const { dispatcher } of this.runTime.values()) dispatcher.onTopicQueueInitialized(event);
   }
 
   async stop(): Promise<void> {

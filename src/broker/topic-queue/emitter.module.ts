@@ -1,0 +1,76 @@
+import { type DynamicModule, type InjectionToken, Module, type Provider, type Type } from '@nestjs/common';
+import { ModuleRef, ModulesContainer } from '@nestjs/core';
+import { EventEmitter2, EventEmitterModule, EventEmitterReadinessWatcher } from '@nestjs/event-emitter';
+import { ignore } from '../../common/async/index.js';
+import { injected, moduleRefOf } from '../../common/injection/index.js';
+import { modulesWith } from '../../common/lifecycle/index.js';
+
+/** Each dispatcher of `DispatcherModule` listens, and by default an emitter warns of a leak above ten listeners. */
+const MAX_LISTENERS = 1_000;
+/** A registered symbol, so that it also identifies this module of the package's other build. */
+const LOADER = Symbol.for('mmmq.emitter-loader');
+
+type Factory = (modules: ModulesContainer, own: ModuleRef) => Promise<unknown>;
+
+@Module({})
+class MmmqEmitterModule {}
+
+const stock = EventEmitterModule.forRoot();
+
+/**
+ * Gives the application one emitter. If it has its own, this module exports that instance, so the order of imports does
+ * not matter. Otherwise it does the work of `EventEmitterModule.forRoot()`.
+ *
+ * It is one object, so that Nest makes one module of it. Its factories run once per application.
+ */
+export const EMITTER_MODULE: DynamicModule = {
+  ...stock,
+  module: MmmqEmitterModule,
+  providers: (stock.providers ?? []).map(standIn),
+};
+
+function standIn(provider: Provider): Provider {
+  const token = 'provide' in provider ? provider.provide : provider;
+  const inject = [ModulesContainer, ModuleRef];
+  if (token === EventEmitter2) return { provide: token, inject, useFactory: emitterOf };
+  if (token === EventEmitterReadinessWatcher) return { provide: token, inject, useFactory: watcherOf };
+  // The package does not export the class that subscribes the `@OnEvent` methods.
+  const isLoader = typeof provider === 'function' && 'onApplicationBootstrap' in provider.prototype;
+  return isLoader ? { provide: LOADER, inject, useFactory: loaderFactory(provider) } : provider;
+}
+
+async function emitterOf(modules: ModulesContainer): Promise<EventEmitter2> {
+  const owner = ownerOf(modules, EventEmitter2);
+  return owner === undefined ? new EventEmitter2({ maxListeners: MAX_LISTENERS }) : injected(owner, EventEmitter2);
+}
+
+async function watcherOf(modules: ModulesContainer): Promise<EventEmitterReadinessWatcher> {
+  const owner = ownerOf(modules, EventEmitterReadinessWatcher);
+  if (owner !== undefined) return injected(owner, EventEmitterReadinessWatcher);
+  const watcher = new EventEmitterReadinessWatcher();
+  // A loader that fails rejects this promise. Unhandled, that would end the process.
+  watcher.waitUntilReady().catch(ignore);
+  return watcher;
+}
+
+function loaderFactory(loader: Type): Factory {
+  return async (modules, own) => {
+    const emitter = await injected<Partial<EventEmitter2>>(own, EventEmitter2);
+    const others = modulesWith(modules, loader).map((module) => injected(moduleRefOf(module), EventEmitter2));
+    // A test that overrides the emitter with a class or a factory gives each module its own, and each needs a loader.
+    if ((await Promise.all(others)).includes(emitter)) return {};
+    if (emitter.on !== undefined && emitter.removeAllListeners !== undefined) return own.create(loader);
+    // The loader would fail on a mock such as `{ emit }`.
+    (await injected<Partial<EventEmitterReadinessWatcher>>(own, EventEmitterReadinessWatcher)).setReady?.();
+    return {};
+  };
+}
+
+/** The module from which the application would get the token without mmmq. */
+function ownerOf(modules: ModulesContainer, token: InjectionToken): ModuleRef | undefined {
+  const theirs = modulesWith(modules, token).filter(({ providers }) => !providers.has(LOADER));
+  const owner =
+    theirs.find(({ isGlobal, exports }) => isGlobal && exports.has(token)) ??
+    theirs.find(({ metatype }) => metatype === EventEmitterModule);
+  return owner && moduleRefOf(owner);
+}

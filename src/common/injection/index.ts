@@ -1,0 +1,1 @@
+export { injected, moduleRefOf } from './injected.js';
