@@ -1,5 +1,5 @@
 import { type DynamicModule, type FactoryProvider, Inject, Module, Optional } from '@nestjs/common';
-import { ModulesContainer } from '@nestjs/core';
+import { ModuleRef, ModulesContainer } from '@nestjs/core';
 import { operationsOf, operationsSettingsOf } from '../broker/operations/operations.module.js';
 import { OPERATIONS_SETTINGS } from '../broker/settings/index.js';
 import { BeforeInstances, Unlogged } from '../common/lifecycle/index.js';
@@ -10,6 +10,7 @@ import {
   providerFromFactory,
   STARTUP_CHECK,
 } from '../common/options/index.js';
+import { DurableHandlers } from '../durable/index.js';
 import { LOCAL_SETTINGS, localOf, type LocalSettings } from '../local/index.js';
 import { withFactoryOptions } from './async-options.js';
 import { assertCombinationWorks } from './combinations.js';
@@ -66,8 +67,9 @@ export class MmmqModule {
 
 const local: FactoryProvider<LocalSettings> = {
   provide: LOCAL_SETTINGS,
-  inject: [MMMQ_SETTINGS, ErrorReporter],
-  useFactory: ({ local: settings, onError }: MmmqSettings, reporter: ErrorReporter) => {
+  inject: [MMMQ_SETTINGS, ErrorReporter, DurableHandlers],
+  useFactory: ({ local: given, onError }: MmmqSettings, reporter: ErrorReporter, durable: DurableHandlers) => {
+    const settings = { ...given, listenerDefaults: durable.deliveries };
     if (onError === undefined) return settings;
     return {
       ...settings,
@@ -80,10 +82,19 @@ const local: FactoryProvider<LocalSettings> = {
   },
 };
 
-const processors: FactoryProvider<() => void> = {
+const durableHandlers: FactoryProvider<DurableHandlers> = {
+  provide: DurableHandlers,
+  inject: [ModulesContainer, ModuleRef],
+  useFactory: (modules: ModulesContainer, moduleRef: ModuleRef) => new DurableHandlers(modules, moduleRef),
+};
+
+const processors: FactoryProvider<() => Promise<void>> = {
   provide: STARTUP_CHECK,
-  inject: [ModulesContainer, MMMQ_SETTINGS],
-  useFactory: (modules: ModulesContainer, settings: MmmqSettings) => () => prepareProcessors(modules, settings),
+  inject: [ModulesContainer, MMMQ_SETTINGS, DurableHandlers],
+  useFactory: (modules: ModulesContainer, settings: MmmqSettings, durable: DurableHandlers) => () => {
+    prepareProcessors(modules, settings);
+    return durable.connect();
+  },
 };
 
 /** @param early the options that decide which modules and routes there are */
@@ -96,8 +107,8 @@ function mmmqOf(
   const settings = distinctModule({
     module: MmmqSettingsModule,
     imports,
-    providers: [provider, ...errorProviders],
-    exports: [MMMQ_SETTINGS, ErrorReporter],
+    providers: [provider, ...errorProviders, durableHandlers],
+    exports: [MMMQ_SETTINGS, ErrorReporter, DurableHandlers],
   });
   const events = { path, decorators, imports: [settings] };
   return {

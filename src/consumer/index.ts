@@ -72,4 +72,10 @@ export type { InboundMessage, Outcome } from './inbound-message.js';
 export { INBOX, type InboxClaim, type InboxConsumer, type InboxPort, type InboxResult } from './inbox.port.js';
 /** @internal */
 export { MessageExecutor } from './message.executor.js';
+/** @internal */
+export { ListenerExplorer } from './listener.explorer.js';
+/** @internal */
+export { listenerNameProblem } from './message-listener.decorator.js';
+/** @internal */
+export { invoke, moduleRefOf, type ProvidedObject, providedObjects, resolveInScope } from './provided-objects.js';
 export type { RouteDecoratorOptions } from '../common/http/index.js';

@@ -5,17 +5,17 @@ import { isDto, prepareDto } from '../common/typed-topic/index.js';
 import { type AnyContract, ContractCatalogue, Encoding, EventReader } from '../contracts/index.js';
 import { LISTENER_RECEIVER, MmmqError, settingsError, TopicPattern } from '../core/index.js';
 import { INBOX, type InboxPort } from './inbox.port.js';
-import { BROADCASTS, type Listener, type ListenerSource, type Wrapper } from './listener.js';
+import { BROADCASTS, type Listener, type ListenerSource } from './listener.js';
 import { ListenerPipeline } from './listener.pipeline.js';
 import { ListenerRouter } from './listener.router.js';
 import { declarationsOf } from './message-listener.decorator.js';
-
-type Members = Record<string, unknown>;
+import { type ProvidedObject, providedObjects } from './provided-objects.js';
 
 /** Finds the `@MessageListener` methods of all providers and controllers of the application. */
 @Injectable()
 export class ListenerExplorer implements ListenerSource, OnModuleInit {
   reader: EventReader | undefined;
+  private readonly added: Listener[] = [];
 
   constructor(
     @Inject(DiscoveryService) private readonly discovery: DiscoveryService,
@@ -49,6 +49,11 @@ export class ListenerExplorer implements ListenerSource, OnModuleInit {
     this.reader = new EventReader(await ContractCatalogue.compile({ reads, tenancy: this.catalogue?.tenancy }));
   }
 
+  /** Adds a listener that has no `@MessageListener`. Call it before the store opens. */
+  add(listener: Listener): void {
+    this.added.push(listener);
+  }
+
   explore(): readonly Listener[] {
     return this.all().filter((listener) => !isBroadcast(listener));
   }
@@ -62,27 +67,10 @@ export class ListenerExplorer implements ListenerSource, OnModuleInit {
    * @throws {MmmqError} if a listener cannot be called, or one of its enhancers would not run
    */
   private all(): readonly Listener[] {
-    const seen = new Set<object>();
-    const wrappers = [...this.discovery.getProviders(), ...this.discovery.getControllers()];
-    // Class providers come first, because their module holds the enhancers.
-    wrappers.sort((a, b) => Number(a.isNotMetatype) - Number(b.isNotMetatype));
-    return wrappers.flatMap((wrapper) => {
-      if (wrapper.isAlias) return [];
-      if (!wrapper.isDependencyTreeStatic() || wrapper.isTransient) {
-        // There is no instance yet. The class of a factory's result is known only if it is the token.
-        const type: unknown = wrapper.isNotMetatype ? wrapper.token : wrapper.metatype;
-        return typeof type === 'function' ? this.listenersOf(wrapper, (type.prototype ?? null) as Members | null) : [];
-      }
-      const instance: unknown = wrapper.instance;
-      // Skips modules without an instance and factories that returned nothing.
-      if (typeof instance !== 'object' || instance === null || seen.has(instance)) return [];
-      seen.add(instance);
-      return this.listenersOf(wrapper, Object.getPrototypeOf(instance) as Members | null, instance as Members);
-    });
+    return [...providedObjects(this.discovery).flatMap((provided) => this.listenersOf(provided)), ...this.added];
   }
 
-  private listenersOf(wrapper: Wrapper, prototype: Members | null, instance?: Members): Listener[] {
-    if (prototype === null) return [];
+  private listenersOf({ wrapper, prototype, instance }: ProvidedObject): Listener[] {
     return declarationsOf(prototype).flatMap(({ method, definitions, functions }) => {
       const name = `${prototype.constructor.name}.${method}`;
       if (wrapper.isTransient)

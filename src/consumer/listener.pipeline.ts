@@ -4,18 +4,17 @@ import {
   type ContextId,
   ContextIdFactory,
   ExternalContextCreator,
-  ModuleRef,
   ModulesContainer,
   type NestContainer,
 } from '@nestjs/core';
 import { REQUEST_CONTEXT_ID } from '@nestjs/core/router/request/request-constants.js';
-import { isObservable, lastValueFrom } from 'rxjs';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { errorMessage } from '../core/index.js';
 import { CONSUMER_SETTINGS, type ConsumerSettings } from './consumer.options.js';
 import { assertEnhancersApply, enhancersOf, hasFilters } from './listener.enhancers.js';
 import type { Listener, ListenerMethod, Wrapper } from './listener.js';
 import type { MessageContext } from './message-context.js';
+import { invoke, moduleRefOf, resolveInScope, settled } from './provided-objects.js';
 import { Reject } from './reject.error.js';
 import { RetryLater } from './retry-later.error.js';
 import { readable } from './verdict.js';
@@ -54,7 +53,7 @@ export class ListenerPipeline {
     const isScoped = !wrapper.isDependencyTreeStatic() || scopedGlobals.length > 0;
     if (!isScoped && !this.settings.globalEnhancers && enhancersOf(listener).length === 0) {
       const instance = wrapper.instance as object;
-      return async (content, context) => void (await invoke(instance, method, content, context));
+      return async (content, context) => void (await invoke(instance, method, [content, context]));
     }
     const run = this.enhanced(listener);
     if (!isScoped) return (content, context) => run(wrapper.instance as object, content, context);
@@ -63,8 +62,8 @@ export class ListenerPipeline {
       // Lets ContextIdFactory.getByRequest() find the scope.
       Object.defineProperty(context, REQUEST_CONTEXT_ID, { value: contextId, configurable: true });
       moduleRefOf(wrapper).registerRequestByContextId(context, contextId);
-      for (const enhancer of scopedGlobals) await resolve(enhancer, contextId);
-      await run(await resolve(wrapper, contextId), content, context, contextId);
+      for (const enhancer of scopedGlobals) await resolveInScope(enhancer, contextId);
+      await run(await resolveInScope(wrapper, contextId), content, context, contextId);
     };
   }
 
@@ -77,7 +76,7 @@ export class ListenerPipeline {
     const [creator, filterCreator] = [this.creatorFor(wrapper), this.creatorFor(wrapper)];
     const isFiltered = hasFilters(listener) || this.settings.globalEnhancers;
     return async (instance, content, context, contextId) => {
-      const call = standIn(handler, method, (piped) => invoke(instance, method, piped, context));
+      const call = standIn(handler, method, (piped) => invoke(instance, method, [piped, context]));
       try {
         await creator.create(
           instance,
@@ -156,26 +155,7 @@ function isVerdict(error: unknown): boolean {
   return error instanceof Reject || error instanceof RetryLater;
 }
 
-function moduleRefOf({ host }: Wrapper): ModuleRef {
-  return (host as NonNullable<Wrapper['host']>).getProviderByKey<ModuleRef>(ModuleRef).instance;
-}
-
-function resolve(wrapper: Wrapper, contextId: ContextId): Promise<object> {
-  return moduleRefOf(wrapper).resolve(wrapper.token, contextId, { strict: true });
-}
-
 /** Gives `body` the name and, through its prototype, the metadata of the method, for Nest and for `Reflector`. */
 function standIn(handler: object, name: string, body: Handler): Handler {
   return Object.setPrototypeOf(Object.defineProperty(body, 'name', { value: name }), handler) as Handler;
-}
-
-/** Looks the method up on each call because it may be replaced. A removed method throws, so nothing is acknowledged. */
-function invoke(instance: object, method: string, content: unknown, context: MessageContext): Promise<unknown> {
-  return settled(((instance as Record<string, Handler>)[method] as Handler).call(instance, content, context));
-}
-
-/** Subscribes to an Observable, as Nest does elsewhere. Otherwise a message would be acknowledged with no work done. */
-async function settled(returned: unknown): Promise<unknown> {
-  const result: unknown = await returned;
-  return isObservable(result) ? await lastValueFrom(result, { defaultValue: undefined }) : result;
 }

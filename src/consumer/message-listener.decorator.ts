@@ -248,7 +248,8 @@ function patternsOf(given: ListenerPatterns): readonly TopicPattern[] {
   return patterns;
 }
 
-function nameProblem(name: string): string | undefined {
+/** @internal */
+export function listenerNameProblem(name: string): string | undefined {
   if (typeof name !== 'string') return 'must be a string';
   if (name.toLowerCase() === String(LOCAL_TARGET)) return 'is reserved for the listeners without a name';
   return dispatcherNameProblem(name);
@@ -261,7 +262,7 @@ function checked(
 ): MessageListenerOptions {
   RULES.object('', options, known);
   const { name, dto, whitelist, raw, inbox, broadcast } = options;
-  const problem = name === undefined ? undefined : nameProblem(name);
+  const problem = name === undefined ? undefined : listenerNameProblem(name);
   if (problem !== undefined) throw RULES.invalid('name', name, problem);
   if (dto !== undefined && typeof dto !== 'function') throw RULES.invalid('dto', dto, 'must be a class');
   if (whitelist !== undefined && typeof whitelist !== 'boolean')

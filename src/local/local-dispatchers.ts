@@ -15,7 +15,7 @@ const UNNAMED = String(LOCAL_TARGET);
  */
 export function localDispatchers(
   patternsByName: ReadonlyMap<string | undefined, readonly string[]>,
-  { listen, hasAllListeners, delivery, listeners }: LocalSettings,
+  { listen, hasAllListeners, delivery, listenerDefaults, listeners }: LocalSettings,
   client: ConsumerClient,
 ): readonly Dispatcher[] {
   if (!listen) return [];
@@ -29,6 +29,7 @@ export function localDispatchers(
   }
   return Array.from(patternsByName, ([name = UNNAMED, patterns]) => {
     const compiled = patterns.map((pattern) => TopicPattern.of(pattern));
-    return new Dispatcher(name, LOCAL_TARGET, compiled, { ...delivery, ...listeners.get(name), client });
+    const options = { ...delivery, ...listenerDefaults?.get(name), ...listeners.get(name), client };
+    return new Dispatcher(name, LOCAL_TARGET, compiled, options);
   });
 }

@@ -95,6 +95,8 @@ export interface LocalSettings {
   readonly hasAllListeners: boolean;
   readonly delivery: LocalDeliveryOptions;
   readonly listeners: ReadonlyMap<string, LocalDeliveryOptions>;
+  /** What durable handlers need, by name. It overrides `delivery`, and is complete once the store opens. */
+  readonly listenerDefaults?: ReadonlyMap<string, LocalDeliveryOptions> | undefined;
   readonly caller: CallerOptions | undefined;
   readonly consumer: ConsumerOptions & WithCaller;
   readonly producer: LocalProducerOptions;

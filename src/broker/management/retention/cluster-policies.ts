@@ -26,10 +26,15 @@ export class ClusterPolicies {
   private applications: ReadonlyMap<string, Application> = new Map();
 
   constructor(
-    private readonly own: RetentionSettings,
+    private own: RetentionSettings,
     private readonly reports: NodeReports,
   ) {
-    reports.add(SECTION, () => own);
+    reports.add(SECTION, () => this.own);
+  }
+
+  replaceOwn(own: RetentionSettings): void {
+    this.own = own;
+    this.revision = -1;
   }
 
   /** Changes when the policies do. Empty if there are none. */

@@ -71,7 +71,7 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
   readonly conflicts: PolicyConflicts;
 
   private readonly logger = new SafeLogger(new Logger('Retention'));
-  private readonly settings: BrokerSettings['retention'];
+  private settings: BrokerSettings['retention'];
   private readonly policies: ClusterPolicies;
   /** One trim at a time, so that each is counted once. A purge waits for one topic, not for a whole sweep. */
   private readonly trimming = new Semaphore(1);
@@ -140,6 +140,13 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     void this.loop.stop();
     await this.trimming.run(async () => undefined);
     await this.role.leave();
+  }
+
+  /** Adds a policy for the topics that no configured one matches. Call it before the store opens. */
+  addPolicy(policy: BrokerSettings['retention']['policies'][number]): void {
+    if (this.reports.isGuest) return;
+    this.settings = { ...this.settings, policies: [...this.settings.policies, policy] };
+    this.policies.replaceOwn(this.settings);
   }
 
   /** The first policy that matches the topic: this node's, or else another application's. */

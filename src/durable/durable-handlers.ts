@@ -1,0 +1,75 @@
+import type { InjectionToken } from '@nestjs/common';
+import type { ModuleRef, ModulesContainer } from '@nestjs/core';
+import { RetentionService } from '../broker/management/index.js';
+import { modulesWith } from '../common/lifecycle/index.js';
+import { ConsumerEndpoint, type Listener, ListenerExplorer } from '../consumer/index.js';
+import { TopicPattern } from '../core/index.js';
+import type { LocalDeliveryOptions } from '../local/index.js';
+import { type DurableHandler, findHandlers, nameConflict } from './durable-handler.js';
+import type { HandlerHost, HandlerKind } from './handler-host.js';
+
+/** By decorator. A declaration holds no code, because it may come from the other build of this package. */
+const KINDS: Readonly<Record<string, () => Promise<HandlerKind>>> = {};
+
+const KEEP_HANDLED_MS = 86_400_000;
+/**
+ * Overrides what `events.delivery` says for other listeners. Every message in a handler's topic is meant for it, even
+ * one that was stored before the first worker started.
+ */
+const DELIVERY: LocalDeliveryOptions = { start: 'first', batch: undefined };
+
+/** Makes each durable handler of one application a listener on a topic of its own. */
+export class DurableHandlers implements HandlerHost {
+  /** The delivery options of the handlers, by name. Filled by {@link connect}. */
+  readonly deliveries: Map<string, LocalDeliveryOptions> = new Map();
+  private connected: Promise<void> | undefined;
+
+  constructor(
+    readonly modules: ModulesContainer,
+    private readonly moduleRef: ModuleRef,
+  ) {}
+
+  /**
+   * Call it when all providers exist, and before the store opens.
+   * @throws {MmmqError} if a handler is invalid
+   */
+  connect(): Promise<void> {
+    return (this.connected ??= this.connectAll());
+  }
+
+  get<Value>(token: InjectionToken<Value>): Value {
+    return this.moduleRef.get(token, { strict: false });
+  }
+
+  listen({ name, label, topic }: DurableHandler, delivery: LocalDeliveryOptions, call: Listener['call']): void {
+    this.deliveries.set(name, { ...DELIVERY, ...delivery });
+    this.explorer.add({ name: label, patterns: [TopicPattern.of(topic)], options: { name }, call });
+  }
+
+  private async connectAll(): Promise<void> {
+    const handlers = findHandlers(this.modules);
+    if (handlers.length === 0) return;
+    for (const { name: label, options } of this.explorer.explore()) {
+      const namesake = handlers.find(({ name }) => name.toLowerCase() === options.name?.toLowerCase());
+      if (namesake !== undefined) throw nameConflict(namesake, `@MessageListener of ${label}`);
+    }
+    for (const [decorator, load] of Object.entries(KINDS)) {
+      const ofKind = handlers.filter((handler) => handler.decorator === decorator);
+      if (ofKind.length > 0) await (await load()).connect(ofKind, this);
+    }
+    // Not a wildcard, which could match a topic of the application.
+    const patterns = handlers.map(({ topic }) => topic).sort();
+    this.get(RetentionService).addPolicy({
+      patterns,
+      maxAgeMs: KEEP_HANDLED_MS,
+      delivered: false,
+      undelivered: 'keep',
+    });
+  }
+
+  /** A Kafka consumer has an explorer too. */
+  private get explorer(): ListenerExplorer {
+    const [consumer] = modulesWith(this.modules, ConsumerEndpoint);
+    return consumer?.getProviderByKey<ListenerExplorer>(ListenerExplorer).instance as ListenerExplorer;
+  }
+}

@@ -1,0 +1,23 @@
+import type { InjectionToken } from '@nestjs/common';
+import type { ModulesContainer } from '@nestjs/core';
+import type { Listener } from '../consumer/index.js';
+import type { LocalDeliveryOptions } from '../local/index.js';
+import type { DurableHandler } from './durable-handler.js';
+
+/** What the code of one decorator gets from the application. */
+export interface HandlerHost {
+  readonly modules: ModulesContainer;
+  /** A provider of any module. */
+  get<Value>(token: InjectionToken<Value>): Value;
+  /**
+   * Adds a listener with the handler's name to the handler's topic.
+   * @param delivery overrides `events.delivery`, and is overridden by `events.listeners`
+   */
+  listen(handler: DurableHandler, delivery: LocalDeliveryOptions, call: Listener['call']): void;
+}
+
+/** The code of one decorator. It is loaded only if the application has such a handler. */
+export interface HandlerKind {
+  /** Called once, when all providers exist and before the store opens, even with `work: false`. */
+  connect(handlers: readonly DurableHandler[], host: HandlerHost): void | Promise<void>;
+}

@@ -1,0 +1,1 @@
+export { DurableHandlers } from './durable-handlers.js';
