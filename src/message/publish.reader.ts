@@ -29,6 +29,8 @@ export interface PublishHeaders {
 /** Content that is a flat array or object has depth 1. */
 export const MAX_CONTENT_DEPTH = 512;
 
+const NO_CONTENT_HINT = 'pass {} for a message without data';
+
 const FIELD_NAMES = ['topic', 'content', 'id', 'key', 'headers', 'deliverAt', 'delayMs', 'ttlMs'].map((text) => {
   const token = Buffer.from(`"${text}"`);
   return { text, token, span: spanOf(token) };
@@ -207,7 +209,7 @@ class FieldsReader {
     const end = json.position;
     json.expectEnd();
     if (this.topic === undefined) reject('topic', 'the field "topic" is missing');
-    if (this.content === undefined) reject('content', 'the field "content" is missing');
+    if (this.content === undefined) reject('content', `the field "content" is missing; ${NO_CONTENT_HINT}`);
     const { topic, id, idFingerprint, content } = this;
     return { topic, id: id ?? undefined, idFingerprint, content, object: { start, end }, delay: this.delay() };
   }
@@ -355,7 +357,7 @@ class FieldsReader {
       if (error instanceof JsonScanError && error.kind === 'depth') reject('content', `the content ${error.message}`);
       throw error;
     }
-    if (isNull) reject('content', 'the content must not be null');
+    if (isNull) reject('content', `the content must not be null; ${NO_CONTENT_HINT}`);
     return { start: json.valueStart, end: json.valueEnd };
   }
 

@@ -84,7 +84,12 @@ describe.each([
     const response = await publish(join(messages), type).expect(400);
     expect(response.body).toEqual([
       ack(0),
-      { status: 400, acknowledgement: 'NACK', field: 'content', reason: 'the field "content" is missing' },
+      {
+        status: 400,
+        acknowledgement: 'NACK',
+        field: 'content',
+        reason: 'the field "content" is missing; pass {} for a message without data',
+      },
       { status: 413, acknowledgement: 'NACK', reason: expect.stringContaining('message.max-bytes') },
       { status: 400, acknowledgement: 'NACK', reason: expect.stringContaining('JSON object') },
       ack(1),
