@@ -1,6 +1,6 @@
 import { type Clock, WaitEnd } from '../common/async/index.js';
 import type { IntegerRule } from '../common/options/index.js';
-import { InvalidValueError } from '../core/index.js';
+import { InvalidValueError, timeoutMessage } from '../core/index.js';
 
 /** The rule of the option `abandonAfterTimeouts`. */
 export const ABANDON_AFTER_TIMEOUTS: IntegerRule = { min: 1, max: 1_000_000, byDefault: 10 };
@@ -102,7 +102,7 @@ export class CallDeadline {
     const dueInMs = (): number => Math.max(this.timeoutAtMs, this.extendedToMs) - nowMs;
     if (dueInMs() > 0) return this.checkAfter(dueInMs());
     if (!this.aborted) {
-      this.abort(this.expiredBy ?? new Error(timeoutReason ?? `the listener exceeded its timeout of ${timeoutMs} ms`));
+      this.abort(this.expiredBy ?? new Error(timeoutReason ?? timeoutMessage(timeoutMs)));
       onTimeout?.();
     }
     // A listener of the signal may have extended or ended the call.

@@ -222,7 +222,7 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
       const response = responseOf(verdicts, isBatch);
       const [first, last] = [verdicts[0], verdicts.at(-1)];
       if (isLocal && first?.kind === 'later' && first.isRequested === true) return { ...response, deferMs: first.ms };
-      return isLocal && last?.kind === 'nack' ? { ...response, stack: last.stack } : response;
+      return isLocal && last?.kind !== 'ack' ? { ...response, stack: last?.stack } : response;
     } catch (error) {
       if (!(error instanceof InvalidDeliveryError)) throw error;
       this.logger.warn(`delivery rejected with status ${error.status} and will be retried: ${error.message}`);

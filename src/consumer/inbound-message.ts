@@ -30,7 +30,13 @@ export type Result =
   /** The message is done. `ignored`: no listener matches, and the option `noListener` acknowledges such messages. */
   | { readonly kind: 'applied' | 'duplicate' | 'ignored' }
   /** The message cannot be handled now, through no fault of its own. `ms` is the requested delay, if any. */
-  | { readonly kind: 'retry'; readonly ms?: number | undefined; readonly reason: string; readonly isStoreOutage?: true }
+  | {
+      readonly kind: 'retry';
+      readonly ms?: number | undefined;
+      readonly reason: string;
+      readonly stack?: string | undefined;
+      readonly isStoreOutage?: true;
+    }
   /** The listener threw an unexpected error. Another attempt may succeed. */
   | { readonly kind: 'error'; readonly reason: string; readonly stack?: string | undefined }
   /**

@@ -30,7 +30,7 @@ export class LateVerdicts {
     if (verdict.kind !== 'ack' && old?.verdict.kind === 'ack' && old.hash === hash && old.pass === pass) return;
     entries.delete(position);
     // A stack can be large, and the call has logged it.
-    const kept = verdict.kind === 'nack' ? { ...verdict, stack: undefined } : verdict;
+    const kept = verdict.kind === 'ack' ? verdict : { ...verdict, stack: undefined };
     entries.set(position, { pass, attempt, hash, verdict: kept, isLost });
     if (entries.size > MAX_VERDICTS) entries.delete(entries.keys().next().value as string);
   }

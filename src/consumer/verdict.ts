@@ -15,6 +15,7 @@ export type Verdict =
       readonly reason: string;
       readonly report?: CallReport;
       readonly isRequested?: boolean;
+      readonly stack?: string | undefined;
     };
 
 /** A dispatcher truncates reasons to this length. */
@@ -41,7 +42,13 @@ export const STOPPING: Verdict = {
 export function verdictOf(result: Result): Verdict {
   if (!('reason' in result)) return ACK;
   if (result.kind === 'retry')
-    return { kind: 'later', ms: result.ms, reason: result.reason, isRequested: result.ms !== undefined };
+    return {
+      kind: 'later',
+      ms: result.ms,
+      reason: result.reason,
+      isRequested: result.ms !== undefined,
+      stack: result.stack,
+    };
   return { kind: 'nack', retry: result.kind === 'error', reason: result.reason, stack: result.stack };
 }
 
@@ -54,7 +61,7 @@ export function failureOf(error: unknown, signal: Pick<AbortSignal, 'aborted'>):
   if (error instanceof Reject) return { kind: 'rejected', reason, stack: stackOf(error) };
   if (error instanceof RetryLater)
     return { kind: 'retry', ms: error.ms, reason, ...(error.isStoreOutage && { isStoreOutage: true }) };
-  return signal.aborted ? { kind: 'retry', reason } : { kind: 'error', reason, stack: stackOf(error) };
+  return { kind: signal.aborted ? 'retry' : 'error', reason, stack: stackOf(error) };
 }
 
 /**

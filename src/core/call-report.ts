@@ -21,3 +21,8 @@ export const CallHeader = {
 export type CallReport =
   /** `timed-out`: it failed after its signal had aborted. `unknown`: this process has no call to join. */
   { readonly call: 'running' | 'timed-out' | 'unknown' } | { readonly call: 'abandoned'; readonly afterMs: number };
+
+/** The message of the reason with which a listener's signal aborts at its timeout. */
+export function timeoutMessage(timeoutMs: number): string {
+  return `the listener exceeded its timeout of ${timeoutMs} ms`;
+}

@@ -38,6 +38,10 @@ export type ConsumerReply =
   | {
       readonly kind: 'failure';
       readonly reason: string;
+      /** What the listener threw after its timeout. Unlike `reason`, it is the consumer's own text. */
+      readonly lateError?: string | undefined;
+      /** The stack of that error, if the listener is in the broker's process. */
+      readonly stack?: string | undefined;
       /** Set if the consumer took a request with `detectsCrash`, dropped it, and then refused connections. */
       readonly hasCrashed?: true | undefined;
       /** Set if this process is shutting down, and did not call its listener. That is no attempt. */

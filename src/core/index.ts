@@ -23,7 +23,7 @@ export {
   type DeliveryTarget,
 } from './delivery-target.js';
 export { dispatcherNameProblem } from './dispatcher-name.js';
-export { CallHeader, type CallReport } from './call-report.js';
+export { CallHeader, type CallReport, timeoutMessage } from './call-report.js';
 export { assertCheckpoint, fencedError } from './checkpoint.js';
 export { controlChangeOf, isControlKey } from './control-change.js';
 export type { ControlEntry, ControlStore, PutOptions } from './control-store.port.js';

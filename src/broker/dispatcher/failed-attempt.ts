@@ -6,7 +6,7 @@ import type { Retry } from './retrier.js';
 import type { Failures } from './retries/failures.js';
 import type { DeliveryDependencies } from './delivery.dependencies.js';
 import { termsOf } from './terms.js';
-import type { ConsumerResponse, InvalidResponseVerdict, NackVerdict } from './verdict.js';
+import { type ConsumerResponse, type InvalidResponseVerdict, type NackVerdict, withLateError } from './verdict.js';
 
 /** Most webhooks respond without a verdict. Batches cannot use the setting. */
 const STATUS_HINT = '; set "answer: status" on the dispatcher if a 2xx status means success';
@@ -51,7 +51,7 @@ export function afterNack(
   const terms = termsOf(deps.dispatcher);
   const run = (failures.nacks += 1);
   failures.crashes = 0;
-  failures.add(attempts, startedAt, reason || 'NACK', reply.kind === 'answer' ? reply.stack : undefined);
+  failures.add(attempts, startedAt, reason || 'NACK', reply.stack);
   const exhaustion = exhaustionOf(deps.dispatcher, attempts - failures.excused, verdict);
   if (retry && run <= maxResends && exhaustion === undefined) {
     const problem = `attempt ${attempts}: ${terms.resend(run, maxResends)}`;
@@ -74,11 +74,17 @@ export function afterInvalidResponse(attempt: Attempt, verdict: InvalidResponseV
   // The time that a consumer needs to restart is no message's fault.
   const isRestarting = !hasReached && (group.isRestarting || failures.isSuspect);
   if (isRestarting || (response === undefined && isBrokersOwn(reason))) failures.excuse(attempts);
-  else failures.add(attempts, startedAt, reason, response?.stack);
+  else failures.add(attempts, startedAt, withLateError(reason, verdict), reply.stack);
   const counted = isRestarting ? 0 : attempts - failures.excused;
   const cause = exhaustionOf(dispatcher, counted, verdict, count);
   if (cause !== undefined)
-    return { attempts, cause, reason: cause, answer: response, isUnanswered: isAbandoned(reason) };
+    return {
+      attempts,
+      cause,
+      reason: withLateError(cause, verdict),
+      answer: response,
+      isUnanswered: isAbandoned(reason),
+    };
   const which = `attempt ${attempts}${count > 1 ? ` with ${count} messages` : ''}`;
   const isSuccess = response !== undefined && response.status >= 200 && response.status <= 299;
   const hint = isSuccess && dispatcher.batch === undefined ? STATUS_HINT : '';

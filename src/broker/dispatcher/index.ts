@@ -60,6 +60,6 @@ export {
   type WorkerCounters,
   type WorkerStatus,
 } from './subscription.js';
-export { batchVerdictsOf, PLAIN_ACK, verdictOf, type Verdict, type Verdicts } from './verdict.js';
+export { batchVerdictsOf, PLAIN_ACK, verdictOf, type Verdict, type Verdicts, withLateError } from './verdict.js';
 export type { ParsedBody } from './sender.js';
 export { describesDeferral, describesNack, failureIn, termsOf } from './terms.js';

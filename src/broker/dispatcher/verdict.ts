@@ -20,6 +20,8 @@ export interface InvalidResponseVerdict {
   readonly kind: 'improper';
   readonly reason: string;
   readonly retryAfterMs?: number | undefined;
+  /** What the listener threw after its timeout. */
+  readonly lateError?: string | undefined;
 }
 
 /** The result of an attempt: the number of leading ACKs, and the verdict on the message after them. */
@@ -88,9 +90,16 @@ export function isSuccess(reply: ConsumerReply): reply is ConsumerReply & Consum
 
 /** The verdict for a missing or non-2xx response. Only a local listener's body is read. */
 export function failureVerdict(reply: ConsumerReply, nowMs: number): InvalidResponseVerdict {
-  if (reply.kind === 'failure') return { kind: 'improper', reason: reply.reason };
+  if (reply.kind === 'failure')
+    return { kind: 'improper', reason: reply.reason, lateError: reply.lateError && sanitize(reply.lateError) };
   const reason = reply.isLocal === true ? localReasonIn(reply.body) : `status ${reply.status}`;
   return { kind: 'improper', reason, retryAfterMs: retryAfterMs(reply.retryAfter, nowMs) };
+}
+
+/** Completes the description of a timeout, for a dead letter. The error is often the cause of the delay too. */
+export function withLateError(description: string, verdict: Verdict | undefined): string {
+  const lateError = verdict?.kind === 'improper' ? verdict.lateError : undefined;
+  return lateError === undefined ? description : `${description}, and then failed: ${lateError}`;
 }
 
 /** A listener in this process has no HTTP status, and has logged its reason here already. */

@@ -8,6 +8,7 @@ import {
   type ConsumerClient,
   type ConsumerReply,
   type ConsumerRequest,
+  timeoutMessage,
 } from '../../../core/index.js';
 import { FailureReason } from './failure-reason.js';
 
@@ -66,8 +67,16 @@ export class JoiningConsumerClient implements ConsumerClient {
 export function withCallFailure(reply: ConsumerReply, { timeoutMs }: ConsumerRequest): ConsumerReply {
   const report = reportIn(reply);
   if (report?.call === 'abandoned') return { kind: 'failure', reason: FailureReason.abandoned(report.afterMs) };
-  if (report?.call === 'timed-out') return { kind: 'failure', reason: FailureReason.noResponseWithin(timeoutMs) };
+  if (report?.call === 'timed-out' && reply.kind === 'answer') return timeoutOf(reply, timeoutMs);
   return report?.call === 'unknown' ? { kind: 'failure', reason: FailureReason.callLost } : reply;
+}
+
+function timeoutOf({ body, stack }: Extract<ConsumerReply, { kind: 'answer' }>, timeoutMs: number): ConsumerReply {
+  const timeout = { kind: 'failure', reason: FailureReason.noResponseWithin(timeoutMs) } as const;
+  const { reason } = parseJson(body.toString()) as { readonly reason?: unknown };
+  // A listener that throws the reason of its signal adds nothing.
+  if (typeof reason !== 'string' || reason === timeoutMessage(timeoutMs)) return timeout;
+  return { ...timeout, lateError: reason, stack };
 }
 
 function reportIn(reply: ConsumerReply): CallReport | undefined {

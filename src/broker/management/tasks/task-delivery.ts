@@ -11,6 +11,7 @@ import {
   termsOf,
   writeDeadLetter,
   type Verdicts,
+  withLateError,
 } from '../../dispatcher/index.js';
 import type { TopicQueueService } from '../../topic-queue/index.js';
 import type { DeadLetterLog } from '../dead-letters/index.js';
@@ -144,7 +145,7 @@ export class TaskDelivery {
     // The item was not the first of its batch.
     head.attempts ||= 1;
     if (other !== undefined) {
-      const error = other.reason || 'NACK';
+      const error = withLateError(other.reason || 'NACK', other);
       const failed = { attempt: head.attempts, at: this.runtime.clock.now(), error, stack: sender.lastStack };
       head.history = [...head.history, failed].slice(-MAX_HISTORY);
     }
@@ -156,7 +157,12 @@ export class TaskDelivery {
       const isInterrupted = this.waits.ending.aborted || run?.isSending !== true || run.isRestarting;
       if (exhaustion !== undefined && !isInterrupted) {
         const isUnanswered = isAbandoned(other?.reason ?? '');
-        await this.giveUp(item, { attempts: head.attempts, reason: exhaustion, answer, isUnanswered });
+        await this.giveUp(item, {
+          attempts: head.attempts,
+          reason: withLateError(exhaustion, other),
+          answer,
+          isUnanswered,
+        });
         this.logger.error(`${attempt}: ${exhaustion}`);
         return true;
       }

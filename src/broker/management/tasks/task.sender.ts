@@ -83,7 +83,7 @@ export class TaskSender {
 
   private async post(...request: Parameters<Dispatcher['post']>): Promise<ConsumerReply> {
     const reply = (this.lastReply = await this.dispatcher.post(...request));
-    this.lastStack = reply.kind === 'answer' ? reply.stack?.slice(0, MAX_STACK_LENGTH) : undefined;
+    this.lastStack = reply.stack?.slice(0, MAX_STACK_LENGTH);
     return reply;
   }
 

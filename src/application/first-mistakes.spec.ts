@@ -1,0 +1,64 @@
+import { once } from 'node:events';
+import { afterEach, describe, expect, it } from '@jest/globals';
+import type { INestApplicationContext, Type } from '@nestjs/common';
+import { Test } from '@nestjs/testing';
+import { type MessageContext, MessageListener, MmmqModule, type MmmqOptions, Producer } from '../index.js';
+import { untilDelivered, withMemoryStorage } from '../testing/index.js';
+
+let app: INestApplicationContext;
+
+afterEach(() => app.close());
+
+/** @returns the warnings of the startup */
+async function start(options: MmmqOptions, providers: Type[] = []): Promise<string[]> {
+  const warnings: string[] = [];
+  const builder = Test.createTestingModule({ imports: [MmmqModule.forRoot(options)], providers });
+  builder.setLogger({ log() {}, error() {}, warn: (line: string) => warnings.push(line) });
+  app = await (await withMemoryStorage(builder).compile()).init();
+  return warnings;
+}
+
+it.each([undefined, null])('an event with the content %s is told to pass {}', async (content) => {
+  await start({});
+  await expect(app.get(Producer).produce('cache.cleared', content)).rejects.toThrow('pass {}');
+});
+
+describe('the dead letter of a listener that throws after its timeout', () => {
+  const TIMEOUT = 'maxAttempts (1) reached: timed out after 20 ms';
+
+  class Reports {
+    readonly letters: unknown[] = [];
+
+    @MessageListener('report.due', { name: 'report' })
+    async create({ error }: { error?: string }, { signal }: MessageContext): Promise<void> {
+      if (!signal.aborted) await once(signal, 'abort');
+      throw error === undefined ? signal.reason : new Error(error);
+    }
+
+    @MessageListener('dlq.report', { name: 'letters' })
+    keep(letter: unknown): void {
+      this.letters.push(letter);
+    }
+  }
+
+  async function lettersOf(content: object, delivery: object = {}): Promise<unknown[]> {
+    await start({ events: { listeners: { report: { timeoutMs: 20, maxAttempts: 1, ...delivery } } } }, [Reports]);
+    await app.get(Producer).produce('report.due', content);
+    await untilDelivered(app);
+    return app.get(Reports).letters;
+  }
+
+  it.each([{}, { order: 'none' }, { batch: { maxMessages: 10 } }])('has the error, with %j', async (delivery) => {
+    const error = 'the table sales is missing';
+    expect(await lettersOf({ error }, delivery)).toMatchObject([
+      {
+        reason: `${TIMEOUT}, and then failed: ${error}`,
+        history: [{ error: expect.stringContaining(error), stack: expect.stringContaining('Reports.create') }],
+      },
+    ]);
+  });
+
+  it('has only the timeout if the listener throws the reason of its signal', async () => {
+    expect(await lettersOf({})).toMatchObject([{ reason: TIMEOUT }]);
+  });
+});
