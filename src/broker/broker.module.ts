@@ -8,9 +8,15 @@ import {
   Optional,
   type Provider,
 } from '@nestjs/common';
-import { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/core';
+import { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import { MAX_IDLE_OPEN_FILES, openFileLimit } from '../common/file-system/index.js';
-import { decoratorsOf, mountedController, type RouteDecoratorOptions } from '../common/http/index.js';
+import {
+  decoratorsOf,
+  HttpMount,
+  HttpMountModule,
+  mountedController,
+  type RouteDecoratorOptions,
+} from '../common/http/index.js';
 import { BeforeInstances, FailedStartModule, Unlogged } from '../common/lifecycle/index.js';
 import { distinctModule, isObject, providerFromFactory } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
@@ -24,7 +30,6 @@ import {
   OpenFilesCheck,
   PublishBodyReader,
   publishPathOf,
-  PublishRouteClaim,
   PublishService,
   RouteCollisionCheck,
 } from './publish/index.js';
@@ -146,10 +151,17 @@ const openFilesCheck: FactoryProvider<OpenFilesCheck> = {
 function routeProviders(path: string): Provider[] {
   return [
     {
-      provide: PublishRouteClaim,
-      inject: [HttpAdapterHost, ApplicationConfig, PublishBodyReader],
-      useFactory: (host: HttpAdapterHost, config: ApplicationConfig, bodies: PublishBodyReader) =>
-        new PublishRouteClaim(host, config, bodies, path),
+      provide: Symbol('mmmq.publish-bodies'),
+      inject: [HttpMount, PublishBodyReader],
+      useFactory: (mount: HttpMount, bodies: PublishBodyReader) => {
+        mount.claimMessages(path, bodies);
+        const first = mount.pathOf(bodies.labels.module);
+        if (first === path.toLowerCase()) return;
+        throw settingsError(
+          `BrokerModule is imported twice, for /${first} and /${path}, but an application has one broker: ` +
+            'import it in the root module only',
+        );
+      },
     },
     {
       provide: RouteCollisionCheck,
@@ -213,7 +225,7 @@ export function brokerOn(
   return {
     module: BrokerModule,
     global: true,
-    imports: modules,
+    imports: path === undefined ? modules : [...modules, HttpMountModule],
     controllers: [
       ...(path === undefined ? [] : [messagesControllerAt(path, decorators)]),
       ...queueRoutes.controllers.map((controller) => mountedController(controller, { decorators })),

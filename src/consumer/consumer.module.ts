@@ -1,6 +1,6 @@
 import { type DynamicModule, type FactoryProvider, Inject, Module, Optional, type Provider } from '@nestjs/common';
-import { ApplicationConfig, DiscoveryModule, HttpAdapterHost } from '@nestjs/core';
-import { mountedController, RouteClaim } from '../common/http/index.js';
+import { DiscoveryModule } from '@nestjs/core';
+import { HttpMount, HttpMountModule, mountedController } from '../common/http/index.js';
 import { FailedStartModule } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions, providerFromFactory } from '../common/options/index.js';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
@@ -88,15 +88,14 @@ export function consumerWithoutRoutes(
 }
 
 function consumerOf({ path, guards, decorators, imports }: RouteSettings, settings: Provider): DynamicModule {
-  const routeClaim: FactoryProvider<RouteClaim> = {
-    provide: RouteClaim,
-    inject: [HttpAdapterHost, ApplicationConfig, DeliveryBodyReader],
-    useFactory: (host: HttpAdapterHost, config: ApplicationConfig, bodies: DeliveryBodyReader) =>
-      new RouteClaim(host, config, bodies, path),
+  const routeClaim: Provider = {
+    provide: Symbol('mmmq.delivery-bodies'),
+    inject: [HttpMount, DeliveryBodyReader],
+    useFactory: (mount: HttpMount, bodies: DeliveryBodyReader) => mount.claimMessages(path, bodies),
   };
   return distinctModule({
     module: ConsumerModule,
-    imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
+    imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, HttpMountModule, ...imports],
     controllers: [mountedController(DeliveriesController, { name: 'ConsumerController', path, guards, decorators })],
     providers: [settings, DeliveryBodyReader, routeClaim, ...LISTENER_PROVIDERS, endpoint],
     exports: [ConsumerEndpoint],

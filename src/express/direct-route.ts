@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { isBodyClaim } from '../common/http/index.js';
+import { type ExpressInternals, routerOf } from '../common/http/index.js';
 
 export type RequestHandler = (request: IncomingMessage, response: ServerResponse, next: () => void) => unknown;
 
@@ -9,12 +9,8 @@ interface Route {
 }
 
 /** The part of an Express application that routing reads. */
-export interface RoutingApp {
+export interface RoutingApp extends ExpressInternals<Router> {
   (request: IncomingMessage, response: ServerResponse): unknown;
-  readonly router: Router;
-  /** Express 4 has these two instead, and its `router` throws. */
-  readonly _router?: Router;
-  readonly lazyrouter?: unknown;
   enabled(setting: string): boolean;
 }
 interface Router {
@@ -31,7 +27,7 @@ const ERROR_HANDLER_PARAMETERS = 4;
 
 /** The middleware and routes, in order. Express 4 starts with its own middleware, so no route can bypass it. */
 export function layersOf(app: RoutingApp): readonly Layer[] {
-  return app.lazyrouter === undefined ? app.router.stack : (app['_router']?.stack ?? []);
+  return routerOf(app)?.stack ?? [];
 }
 
 /** A route that can bypass the Express router as long as no earlier layer would handle the request. */
@@ -63,7 +59,7 @@ export class DirectRoute {
   private find(stack: readonly Layer[]): { readonly route: Route; readonly handle: RequestHandler } | undefined {
     for (const layer of stack) {
       const { handle, route } = layer;
-      if (this.skippable.has(handle) || isBodyClaim(handle) || layer.match(this.path) === false) continue;
+      if (this.skippable.has(handle) || layer.match(this.path) === false) continue;
       if (route === undefined) {
         if (handle.length >= ERROR_HANDLER_PARAMETERS) continue;
         return undefined;

@@ -1,13 +1,16 @@
 import type { INestApplication } from '@nestjs/common';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
+import { NodeAdapter } from '@nestjs/platform-node';
 import { Test } from '@nestjs/testing';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { ConsoleController } from '../../src/broker/operations/console/index.js';
+import { HttpMountModule } from '../../src/common/http/index.js';
 
 describe.each([
   ['Express', () => new ExpressAdapter(), ''],
   ['Express', () => new ExpressAdapter(), '/api/v2'],
+  ['Node', () => new NodeAdapter(), ''],
   ['Fastify', () => new FastifyAdapter(), ''],
   ['Fastify', () => new FastifyAdapter(), '/api/v2'],
   ['Fastify', () => new FastifyAdapter({ routerOptions: { ignoreTrailingSlash: true } }), ''],
@@ -16,7 +19,10 @@ describe.each([
   let url: string;
 
   beforeAll(async () => {
-    const module = await Test.createTestingModule({ controllers: [ConsoleController] }).compile();
+    const module = await Test.createTestingModule({
+      imports: [HttpMountModule],
+      controllers: [ConsoleController],
+    }).compile();
     app = module.createNestApplication(adapter(), { logger: false }).setGlobalPrefix(prefix);
     await app.listen(0, '127.0.0.1');
     url = `${await app.getUrl()}${prefix}/console/`;

@@ -3,6 +3,7 @@ import { request as httpRequest, type ClientRequest, type IncomingMessage } from
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
+import { NodeAdapter } from '@nestjs/platform-node';
 import request from 'supertest';
 import { OperationsModule } from '../../src/index.js';
 import { tokenSettings } from '../support/access.js';
@@ -37,6 +38,7 @@ function upload(bytes: number, headers: object): { sent: ClientRequest; status: 
 
 describe.each([
   ['Express', () => new ExpressAdapter()],
+  ['Node', () => new NodeAdapter()],
   ['Fastify', () => new FastifyAdapter()],
 ])('the admin API on %s', (_, adapter) => {
   async function start(options: Parameters<typeof OperationsModule.forRoot>[0]) {

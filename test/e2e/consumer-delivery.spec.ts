@@ -8,6 +8,7 @@ import {
 } from '@nestjs/common';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
+import { NodeAdapter } from '@nestjs/platform-node';
 import { IsInt } from 'class-validator';
 import request from 'supertest';
 import {
@@ -148,6 +149,7 @@ describe('a consumer of a real broker', () => {
 
   it.each([
     ['Express', () => new ExpressAdapter()],
+    ['Node', () => new NodeAdapter()],
     ['Fastify', () => new FastifyAdapter()],
   ])('works on %s with a global prefix, a custom path, a guard and a ValidationPipe', async (_platform, adapter) => {
     const guarded: unknown[] = [];

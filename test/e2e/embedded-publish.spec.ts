@@ -53,12 +53,20 @@ async function shop(options: BrokerApplicationOptions = {}): Promise<void> {
   ({ app } = await brokerApplication({ engine, adapter: newAdapter(), ...options, metadata }));
 }
 
-const post = (path: string, body: string | Buffer = BODY): request.Test =>
-  request(app.getHttpServer())
+const post = (path: string, body: string | Buffer = BODY, server = app.getHttpServer()): request.Test =>
+  request(server)
     .post(path)
     .set('content-type', 'application/json')
     .serialize((sent: unknown) => sent as string)
     .send(body);
+
+/** Parses each body, and then passes the request to the application, as some serverless platforms do. */
+function parsingServer(keepsRawBody: boolean) {
+  const outer = new ExpressAdapter();
+  outer.useBodyParser('json', keepsRawBody);
+  outer.use(app.getHttpAdapter().getInstance());
+  return outer.getInstance();
+}
 
 afterEach(async () => {
   await app?.close();
@@ -252,28 +260,33 @@ describe.each(EXPRESS)('An embedded broker on %s', (_platform, adapter) => {
     );
   });
 
-  it('explains the fix when an earlier parser has consumed the body', async () => {
+  it('comes before a parser that the adapter had before the application was created', async () => {
     const parsing = adapter();
     parsing.useBodyParser('json', false);
     await shop({ adapter: parsing });
 
-    const response = await post('/messages');
+    expect((await post('/messages')).text).toBe(ACK);
+  });
+
+  it('explains the fix when an outer server has consumed the body', async () => {
+    await shop({ adapter: adapter() });
+
+    const response = await post('/messages', BODY, parsingServer(false));
     expect([response.status, response.body]).toEqual([
       500,
       { acknowledgement: 'NACK', reason: expect.stringContaining('rawBody: true') },
     ]);
   });
 
-  it('uses the raw body that an earlier parser has kept', async () => {
-    const parsing = adapter();
-    parsing.useBodyParser('json', true);
-    await shop({ adapter: parsing, broker: { message: { maxBytes: 50_000 } } });
+  it('uses the raw body that an outer server has kept', async () => {
+    await shop({ adapter: adapter(), broker: { message: { maxBytes: 50_000 } } });
+    const outer = parsingServer(true);
 
-    expect((await post('/messages')).text).toBe(ACK);
+    expect((await post('/messages', BODY, outer)).text).toBe(ACK);
     expect(engine.logs.get('order.created')?.payloads[0]?.toString()).toContain(
       '"content":{"amount":1.0},"timestamp":',
     );
-    await post('/messages', `{"topic":"order.created","content":"${'x'.repeat(90_000)}"}`).expect(413);
+    await post('/messages', `{"topic":"order.created","content":"${'x'.repeat(90_000)}"}`, outer).expect(413);
   });
 });
 

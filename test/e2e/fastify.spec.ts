@@ -59,7 +59,8 @@ describe('an embedded broker on Fastify', () => {
     preParse = {};
     const adapter = new FastifyAdapter();
     const hooks = adapter.getInstance() as unknown as Hooks;
-    hooks.addHook('onRequest', (_request, reply, done) => {
+    hooks.addHook('onRequest', ({ url, routeOptions }, reply, done) => {
+      bodyLimits[url] = routeOptions.bodyLimit;
       reply.header('x-frame-options', 'SAMEORIGIN');
       done();
     });
@@ -78,7 +79,6 @@ describe('an embedded broker on Fastify', () => {
     const configure = (each: { enableCors(): void }): void => {
       each.enableCors();
       hooks.addHook('onRoute', (route) => {
-        bodyLimits[route.url] = route.bodyLimit;
         route.preParsing = [...(route.preParsing ?? []), hookOf('each route')];
       });
     };
@@ -206,7 +206,8 @@ describe('an embedded broker on Fastify', () => {
     },
   );
 
-  it("exposes the broker's body limits to plugins, not Fastify's", () => {
+  it("exposes the broker's body limits to plugins, not Fastify's", async () => {
+    for (const path of ['/messages', '/messages/batch']) await post(path, '{}');
     expect(bodyLimits).toEqual({ '/messages': 4 * 1024 * 1024, '/messages/batch': 8 * 1024 * 1024 });
   });
 

@@ -10,6 +10,7 @@ import {
 } from '@nestjs/common';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
+import { NodeAdapter } from '@nestjs/platform-node';
 import { Test } from '@nestjs/testing';
 import { map } from 'rxjs';
 import request from 'supertest';
@@ -40,6 +41,7 @@ afterEach(async () => {
 
 describe.each([
   ['Express', () => new ExpressAdapter()],
+  ['Node', () => new NodeAdapter()],
   ['Fastify', () => new FastifyAdapter()],
 ])('OperationsModule in an application on %s', (_, adapter) => {
   async function start() {

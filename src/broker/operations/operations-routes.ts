@@ -1,7 +1,7 @@
 import type { CanActivate, DynamicModule, ExecutionContext, InjectionToken, Provider, Type } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
-import { mountedController } from '../../common/http/index.js';
-import { ADMIN_PATH, AdminBodyClaim, AdminServices, SignInLink } from './admin/index.js';
+import { HttpMount, HttpMountModule, mountedController } from '../../common/http/index.js';
+import { ADMIN_PATH, AdminServices, claimAdminBodies, SignInLink } from './admin/index.js';
 import { ConsoleAnnouncement } from './console/index.js';
 import { MetricsExporter } from './metrics/index.js';
 import { OperationsCoreModule, PROTECTED_CONTROLLERS, PUBLIC_CONTROLLERS } from './operations-core.module.js';
@@ -36,10 +36,9 @@ export function operationsRoutes(routes: OperationsRoutes, start: InjectionToken
       new ConsoleAnnouncement(host, config, `${prefix}console`, link),
   };
   const bodyClaim: Provider = {
-    provide: AdminBodyClaim,
-    inject: [HttpAdapterHost, ApplicationConfig],
-    useFactory: (host: HttpAdapterHost, config: ApplicationConfig) =>
-      new AdminBodyClaim(host, config, prefix + ADMIN_PATH),
+    provide: Symbol('mmmq.admin-bodies'),
+    inject: [HttpMount],
+    useFactory: (mount: HttpMount) => claimAdminBodies(mount, prefix + ADMIN_PATH),
   };
   const starter: Provider = {
     provide: start,
@@ -50,7 +49,7 @@ export function operationsRoutes(routes: OperationsRoutes, start: InjectionToken
     },
   };
   return {
-    imports: [...imports, OperationsCoreModule.register(settings, imports, guards.length > 0, link)],
+    imports: [...imports, HttpMountModule, OperationsCoreModule.register(settings, imports, guards.length > 0, link)],
     controllers: [
       ...PROTECTED_CONTROLLERS.map((controller) => mounted(controller, prefix, guardsOf(controller), decorators)),
       ...PUBLIC_CONTROLLERS.map((controller) => mounted(controller, prefix, [], decorators)),

@@ -4,6 +4,7 @@ import { inspect } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import type { INestApplication } from '@nestjs/common';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
+import { NodeAdapter } from '@nestjs/platform-node';
 import { ISSUER, signingKey, tokenSettings } from '../../../test/support/access.js';
 import { brokerApplication } from '../../../test/support/broker-application.js';
 import { recordingLogger } from '../../../test/support/disk-queue.js';
@@ -27,6 +28,7 @@ const message = (topic: string): object => ({ topic, content: 1 });
 describe.each([
   ['Express', () => undefined],
   ["the broker's adapter", fastPathAdapter],
+  ['Node', () => new NodeAdapter()],
   ['Fastify', () => new FastifyAdapter()],
 ])('publishing with authentication on %s', (_name, adapter) => {
   const { logger, log } = recordingLogger();

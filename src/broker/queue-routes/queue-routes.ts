@@ -1,4 +1,3 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
   Controller,
   Get,
@@ -11,23 +10,14 @@ import {
   type Type,
   VERSION_NEUTRAL,
 } from '@nestjs/common';
-import { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
-import {
-  claimFastifyRoute,
-  type FastifyInstance,
-  type PlatformRequest,
-  type PlatformResponse,
-  RoutePaths,
-  useBodyClaim,
-  whenAdapterSet,
-} from '../../common/http/index.js';
+import { HttpMount, type PlatformRequest, type PlatformResponse } from '../../common/http/index.js';
 import { settingsError } from '../../core/index.js';
 import { routePathOf } from '../publish/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { QueueEndpoint } from './queue.endpoint.js';
 
 /** The POST routes below the path. An application may serve others there. */
-const WITH_BODY = /^(?:calls|[^/]+\/(?:take|jobs|jobs\/[^/]+\/(?:extend|complete|fail)))\/?$/;
+const WITH_BODY = /^(?:calls|[^/]+\/(?:take|jobs|jobs\/[^/]+\/(?:extend|complete|fail)))$/;
 
 /** What a broker adds to its module. */
 export interface QueueRoutes {
@@ -57,9 +47,16 @@ export function queueRoutesAt(path: string | undefined): QueueRoutes {
     };
   const claim: Provider = {
     provide: Symbol('mmmq.queue-bodies'),
-    inject: [HttpAdapterHost, ApplicationConfig, QueueEndpoint],
-    useFactory: (host: HttpAdapterHost, config: ApplicationConfig, endpoint: QueueEndpoint) =>
-      claimBodies(host, new RoutePaths(config, `${path}/calls`), endpoint),
+    inject: [HttpMount, QueueEndpoint],
+    useFactory: (mount: HttpMount, endpoint: QueueEndpoint) =>
+      mount.claim({
+        // An exclusion from the global prefix names routes, and not the path above them.
+        path: () => mount.fullPath(`${path}/calls`).slice(0, -'calls'.length),
+        below: WITH_BODY,
+        method: 'POST',
+        maxBytes: endpoint.rule.maxBytes,
+        take: (request, response, next, source) => endpoint.claim(request, response, endpoint.rule, next, source),
+      }),
   };
   return { controllers: [controllerAt(path)], providers: [QueueEndpoint, claim] };
 }
@@ -71,30 +68,6 @@ function assertNotServed({ queues }: BrokerSettings): void {
     "queues.serve is true, but the queues have no routes: pass queuesPath: '/queues' to BrokerModule.forRootAsync, " +
       'next to useFactory; LocalModule does not serve queues over HTTP',
   );
-}
-
-/** Keeps the application's body parsers away, as `RouteClaim` does. The global prefix is set later than this runs. */
-function claimBodies(host: HttpAdapterHost, calls: RoutePaths, endpoint: QueueEndpoint): void {
-  const isOwn = (path: string): boolean => {
-    const base = calls.single.slice(0, -'calls'.length).toLowerCase();
-    const lowerCase = path.toLowerCase();
-    return lowerCase.startsWith(base) && WITH_BODY.test(lowerCase.slice(base.length));
-  };
-  whenAdapterSet(host, () => {
-    const adapter = host.httpAdapter;
-    if (adapter.getType() === 'fastify')
-      adapter.getInstance<FastifyInstance>().addHook('onRoute', (route) => {
-        if (route.method === 'POST' && isOwn(route.url)) claimFastifyRoute(route, endpoint, endpoint.rule);
-      });
-    else
-      useBodyClaim(
-        adapter,
-        (request: IncomingMessage & { path: string }, response: ServerResponse, next: () => void) => {
-          if (request.method === 'POST' && isOwn(request.path)) endpoint.claim(request, response, endpoint.rule, next);
-          else next();
-        },
-      );
-  });
 }
 
 /** Guards apply as usual. Interceptors and filters cannot change a response, which is written directly. */

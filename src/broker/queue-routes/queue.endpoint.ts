@@ -95,8 +95,6 @@ export class QueueEndpoint implements OnModuleDestroy {
     const principal = this.bodies.authenticate(request, response, source, withQueueScope);
     if (source !== request || !isStream(request))
       return this.bodies.claimFor(principal, request, response, rule, next, source);
-    // The parsers of Express 4 skip a request only if it has this flag.
-    (request as IncomingMessage & { _body?: boolean })['_body'] = true;
     const proceed = (found: Principal | undefined): void => void (found !== undefined && next());
     void Promise.resolve(principal).then(proceed);
   }

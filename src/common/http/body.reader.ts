@@ -134,8 +134,6 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
       }
       const stopWatching = this.watchResponse(response, request.socket, () => this.take(request, rule)?.release());
       this.claimed.set(request, { body, rule, stopWatching });
-      // The parsers of Express 4 skip a request only if it has this flag.
-      (request as IncomingMessage & { _body?: boolean })['_body'] = true;
       next();
     });
   }

@@ -1,7 +1,8 @@
 export { intoBuffer, type BodyBuffer } from './body-buffer.js';
 export { BodyReader, JSON_TYPE, NDJSON_TYPE, tooLarge, type BodyRule } from './body.reader.js';
-export { isBodyClaim, useBodyClaim } from './express-body.claim.js';
-export { claimFastifyRoute, type FastifyInstance } from './fastify-route.claim.js';
+export { type ExpressInternals, routerOf } from './express.mount.js';
+export { REST_OF_PATH } from './fastify.mount.js';
+export { HttpMount, HttpMountModule } from './http-mount.module.js';
 export {
   headersOf,
   respond,
@@ -16,5 +17,3 @@ export { onClose } from './on-close.js';
 export { MAX_PENDING_HEADER_BYTES, MAX_PENDING_REQUESTS } from './pending-requests.js';
 export { requestOf, responseOf, type PlatformRequest, type PlatformResponse, type RequestHead } from './platform.js';
 export { BATCH_PATH, RoutePaths } from './route-paths.js';
-export { RouteClaim } from './route.claim.js';
-export { whenAdapterSet } from './when-adapter-set.js';

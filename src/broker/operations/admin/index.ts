@@ -1,6 +1,6 @@
 export { AdminEndpoint } from './admin.endpoint.js';
 export { ADMIN_PATH, AdminServices } from './admin.services.js';
-export { AdminBodyClaim } from './body.claim.js';
+export { claimAdminBodies } from './request-body.js';
 export { BrokerController } from './broker.controller.js';
 export { DelayedController } from './delayed.controller.js';
 export { DispatchersController } from './dispatchers.controller.js';

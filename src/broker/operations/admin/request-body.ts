@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
 import { ByteBudget } from '../../../common/async/index.js';
+import type { HttpMount } from '../../../common/http/index.js';
 import { MEMORY_BUDGETS } from '../../../common/options/index.js';
 import { MESSAGE_MAX_BYTES, OperationError } from '../../../core/index.js';
 import { AuthError } from '../../auth/index.js';
@@ -11,12 +12,28 @@ const MAX_BODY_BYTES = MESSAGE_MAX_BYTES;
 const UNCOUNTED_BYTES = 64 * 1024;
 const RETRY_AFTER_MS = 1000;
 
-/** For each claimed request, a function that undoes the claim and returns the stream of its body. */
-const claimed = new WeakMap<IncomingMessage, () => Readable>();
+/** The stream of each claimed request's body. */
+const claimed = new WeakMap<IncomingMessage, Readable>();
 
-/** Leaves a body unread until its request is authorized. */
-export function deferBody(request: IncomingMessage, open: () => Readable): void {
-  claimed.set(request, open);
+/**
+ * Leaves each body unread until its request is authorized. The application's parser would buffer it before the guards
+ * and the token check, round the numbers of a published message, and reject invalid JSON in its own format.
+ * @param path the API's path, without the global prefix and a leading slash
+ */
+export function claimAdminBodies(mount: HttpMount, path: string): void {
+  mount.claim({
+    path: () => mount.fullPath(path),
+    below: /^\//,
+    maxBytes: MAX_BODY_BYTES,
+    take: (request, response, next, source) => {
+      claimed.set(request, source);
+      // A middleware that listens for data must not start the flow.
+      if ('content-length' in request.headers || 'transfer-encoding' in request.headers) source.pause();
+      // Node.js discards an unread body, but not through a stream that a hook has put in its place.
+      if (source !== request) response.once('finish', () => source.resume());
+      next();
+    },
+  });
 }
 
 /** The memory that the bodies of all admin requests share. */
@@ -34,7 +51,7 @@ export class AdminBody {
     request: IncomingMessage,
     private readonly budget: ByteBudget,
   ) {
-    this.source = claimed.get(request)?.() ?? request;
+    this.source = claimed.get(request) ?? request;
   }
 
   /**

@@ -1,14 +1,17 @@
 import type { OutgoingHttpHeaders } from 'node:http';
-import { Controller, Get, Inject, Param, Req, Res, VERSION_NEUTRAL } from '@nestjs/common';
-import { HttpAdapterHost } from '@nestjs/core';
-import { type PlatformRequest, type PlatformResponse, requestOf, responseOf } from '../../../common/http/index.js';
+import { Controller, Get, Param, Req, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import {
+  type PlatformRequest,
+  type PlatformResponse,
+  requestOf,
+  responseOf,
+  REST_OF_PATH,
+} from '../../../common/http/index.js';
 import { readPackageFolder } from '../../../common/packaging/index.js';
 import { errorMessage } from '../../../core/index.js';
 import { headersOfFile, PAGE, SECURITY_HEADERS } from './console-headers.js';
-import { useWildcardOnFastify } from './fastify-wildcard.js';
 
 const FOLDER = 'dist/console';
-const FILE = 'mmmqConsoleFile';
 const TEXT: OutgoingHttpHeaders = { 'content-type': 'text/plain; charset=utf-8', 'cache-control': 'no-store' };
 
 /**
@@ -19,10 +22,6 @@ const TEXT: OutgoingHttpHeaders = { 'content-type': 'text/plain; charset=utf-8',
 export class ConsoleController {
   private files: ReadonlyMap<string, Buffer> | undefined;
 
-  constructor(@Inject(HttpAdapterHost) host: HttpAdapterHost) {
-    useWildcardOnFastify(host, FILE);
-  }
-
   @Get()
   async page(@Req() request: PlatformRequest, @Res() response: PlatformResponse): Promise<void> {
     const [path = ''] = (requestOf(request).url ?? '').split('?');
@@ -32,7 +31,7 @@ export class ConsoleController {
   }
 
   /** Fastify routes `console/` here, with an empty name. */
-  @Get(`:${FILE}`)
+  @Get(`:${REST_OF_PATH}`)
   async file(@Param() params: Record<string, string>, @Res() response: PlatformResponse): Promise<void> {
     try {
       this.files ??= await readPackageFolder(FOLDER);
@@ -40,7 +39,7 @@ export class ConsoleController {
       const reason = `The console's files cannot be read: ${errorMessage(error)}. In a clone, run "npm run build".`;
       return send(response, 500, TEXT, reason);
     }
-    const name = params[FILE] || params['*'] || PAGE;
+    const name = params[REST_OF_PATH] || params['*'] || PAGE;
     const content = this.files.get(name);
     if (content === undefined) send(response, 404, TEXT, 'The console has no such file.');
     else send(response, 200, headersOfFile(name), content);

@@ -3,13 +3,7 @@ import { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { intoBuffer } from './body-buffer.js';
 import { BodyReader } from './body.reader.js';
-import { RouteClaim } from './route.claim.js';
-
-class OtherAdapter extends ExpressAdapter {
-  override getType(): string {
-    return 'koa';
-  }
-}
+import { HttpMount } from './http-mount.module.js';
 
 function readerOf(module: string): BodyReader {
   const rule = { mediaTypes: ['application/json'], maxBytes: 100, setting: 'max-bytes', receive: intoBuffer };
@@ -21,13 +15,12 @@ function readerOf(module: string): BodyReader {
   });
 }
 
-describe('RouteClaim', () => {
+describe('HttpMount', () => {
   it('fails to start on an unsupported platform and names the supported ones', () => {
     const host = new HttpAdapterHost();
-    const claim = new RouteClaim(host, new ApplicationConfig(), readerOf('BrokerModule'), 'messages');
-    host.httpAdapter = new OtherAdapter();
+    host.httpAdapter = { getType: () => 'koa', getInstance: () => ({}) } as never;
 
-    expect(() => claim.onModuleInit()).toThrow(/koa.*@nestjs\/platform-express or @nestjs\/platform-fastify/);
+    expect(() => new HttpMount(host, new ApplicationConfig()).attach()).toThrow(/koa.*@nestjs\/platform-express/);
   });
 
   it.each([
@@ -36,8 +29,8 @@ describe('RouteClaim', () => {
     ['Messages', 'messages'],
   ])('rejects a path that another module serves, naming both modules and the fix (%s, %s)', (one, other) => {
     const host = new HttpAdapterHost();
-    const claimAs = (module: string, path: string): RouteClaim =>
-      new RouteClaim(host, new ApplicationConfig(), readerOf(module), path);
+    const mount = new HttpMount(host, new ApplicationConfig());
+    const claimAs = (module: string, path: string): void => mount.claimMessages(path, readerOf(module));
     claimAs('BrokerModule', one);
 
     expect(() => claimAs('ConsumerModule', other)).toThrow(
@@ -49,8 +42,5 @@ describe('RouteClaim', () => {
     expect(() => claimAs('ConsumerModule', 'consumer/messages')).toThrow(
       /ConsumerModule is imported twice.*POST \/consumer\/messages/,
     );
-    expect(
-      () => new RouteClaim(new HttpAdapterHost(), new ApplicationConfig(), readerOf('ConsumerModule'), other),
-    ).not.toThrow();
   });
 });

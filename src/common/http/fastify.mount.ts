@@ -1,9 +1,8 @@
 import type { Socket } from 'node:net';
 import { PassThrough, pipeline, type Readable } from 'node:stream';
-import type { BodyReader, BodyRule } from './body.reader.js';
+import { type BodyClaim, claimFinder } from './body-claim.js';
 import { onClose } from './on-close.js';
 import { type FastifyReply, type FastifyRequest, withHeadersOf } from './platform.js';
-import type { RoutePaths } from './route-paths.js';
 
 type Done = (error?: Error | null) => void;
 type Hook = (request: FastifyRequest, reply: FastifyReply, done: Done) => void;
@@ -27,27 +26,29 @@ export interface FastifyInstance {
 const WITHOUT_BODY = { 'content-type': undefined, 'content-length': '0', 'transfer-encoding': undefined };
 
 /**
- * Claims the bodies of a route and its batch route on Fastify. Fastify picks a parser by the headers, and responds
- * itself if it has none or the body exceeds its own limit. So the body is read first, and Fastify sees the headers of a
- * bodiless request until parsing is over.
+ * A route's last parameter with this name becomes Fastify's wildcard `*`, which also matches a path that ends in a
+ * slash. Nest strips that slash from a route, and no wildcard syntax suits both Fastify and every version of Express.
  */
-export function claimFastifyRoutes(fastify: FastifyInstance, paths: RoutePaths, bodies: BodyReader): void {
+export const REST_OF_PATH = 'mmmqRestOfPath';
+
+/**
+ * Fastify picks a parser by the headers, and responds itself if it has none or the body exceeds its own limit. So the
+ * body is claimed first, and Fastify sees the headers of a bodiless request until parsing is over.
+ */
+export function mountOnFastify(fastify: FastifyInstance, claims: readonly BodyClaim[]): void {
+  const find = claimFinder(claims, { caseSensitive: true, strict: true });
   fastify.addHook('onRoute', (route) => {
-    if (![route.method].flat().includes('POST')) return;
-    if (route.url !== paths.single && route.url !== paths.batch) return;
-    claimFastifyRoute(route, bodies, route.url === paths.single ? bodies.single : bodies.batch);
+    if (route.url.endsWith(`/:${REST_OF_PATH}`)) route.url = route.url.replace(`:${REST_OF_PATH}`, '*');
+    const claim = find(String(route.method), route.url);
+    if (claim === undefined) return;
+    // Plugins that also read the body, such as fastify-raw-body, stop at this limit.
+    route.bodyLimit = claim.maxBytes;
+    // Deferred until later plugins have added their hooks. Fastify reads hooks from the options when it gets ready.
+    queueMicrotask(() => addHooks(route, claim));
   });
 }
 
-/** Claims the body of one route. Call it from an `onRoute` hook. */
-export function claimFastifyRoute(route: RouteOptions, bodies: Pick<BodyReader, 'claim'>, rule: BodyRule): void {
-  // Plugins that also read the body, such as fastify-raw-body, stop at this limit.
-  route.bodyLimit = rule.maxBytes;
-  // Deferred until later plugins have added their hooks. Fastify reads hooks from the options when it gets ready.
-  queueMicrotask(() => claim(route, bodies, rule));
-}
-
-function claim(route: RouteOptions, bodies: Pick<BodyReader, 'claim'>, rule: BodyRule): void {
+function addHooks(route: RouteOptions, claim: BodyClaim): void {
   const originalHeaders = new WeakMap<FastifyRequest, FastifyRequest['headers']>();
   const read: PreParsingHook = (request, reply, payload, done) => {
     const response = withHeadersOf(reply);
@@ -60,15 +61,11 @@ function claim(route: RouteOptions, bodies: Pick<BodyReader, 'claim'>, rule: Bod
       if (response.headersSent) return;
       // Drain the rest of the body, which would otherwise block the connection.
       request.raw.unpipe().resume();
-      done(error);
+      // After `next`, the controller gets the error from the stream.
+      if (!originalHeaders.has(request)) done(error);
     };
-    bodies.claim(
-      request.raw,
-      response,
-      rule,
-      next,
-      payload === request.raw ? payload : bytesOf(payload, request.raw.socket, fail),
-    );
+    const source = payload === request.raw ? payload : bytesOf(payload, request.raw.socket, fail);
+    claim.take(request.raw, response, next, source);
   };
   const restoreHeaders: Hook = (request, _reply, done) => {
     request.headers = originalHeaders.get(request) ?? request.headers;
