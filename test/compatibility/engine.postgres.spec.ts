@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { restoreBroker } from './database-dump.js';
-import { type Json, POSTGRES_RELEASES } from './fixture.js';
+import { type Json, POSTGRES_RELEASES, SHARING_RELEASES } from './fixture.js';
 import { itContinuesTheKilledBroker } from './killed-broker.js';
 import { itContinuesTheRetries } from './waiting-retries.js';
 
@@ -25,7 +25,7 @@ describe.each(POSTGRES_RELEASES)('a PostgreSQL schema that release %s left after
     expect(await broker.messagesOf('stock.held')).toEqual([expect.stringContaining('"id":"staged","content":1')]);
   });
 
-  if (commit === 'c11eca9b')
+  if (SHARING_RELEASES.includes(commit))
     it('continues a topic whose lock was released early, and publishes a staged batch whole', async () => {
       const read = async (topic: string) => (await broker.messagesOf(topic)).map((text) => JSON.parse(text) as Json);
       await untilTrue(async () => (await sql(url, 'SELECT FROM mmmq_broker.staged')).length === 0);

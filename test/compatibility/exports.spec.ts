@@ -57,6 +57,7 @@ const SETTINGS_FILES: Record<string, { without: RegExp; engine?: string; values?
   '980e7da0': FILES_WITH_QUEUES,
   '86050e8a': FILES_WITH_QUEUES,
   c11eca9b: FILES_WITH_QUEUES,
+  '0ac95589': FILES_WITH_QUEUES,
 };
 
 /** Replaces an example that names a file. */

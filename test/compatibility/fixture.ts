@@ -16,6 +16,7 @@ export const RELEASES = [
   { commit: '980e7da0', folder: '980e7da0' },
   { commit: '86050e8a', folder: '86050e8a' },
   { commit: 'c11eca9b', folder: 'c11eca9b' },
+  { commit: '0ac95589', folder: '0ac95589' },
 ];
 
 /** The releases that have engines and an admin API. Their folders have their names. */
@@ -24,11 +25,14 @@ export const ENGINE_RELEASES = RELEASES.slice(1).map(({ commit }) => commit);
 /** The releases with fixtures of a broker on PostgreSQL. 86050e8a stores there what 980e7da0 does. */
 export const POSTGRES_RELEASES = ENGINE_RELEASES.filter((commit) => commit !== '86050e8a');
 
-/** The same for Kafka, where c11eca9b stores nothing new either. */
-export const KAFKA_RELEASES = POSTGRES_RELEASES.filter((commit) => commit !== 'c11eca9b');
+/** The same for Kafka, where no later release stores anything new. */
+export const KAFKA_RELEASES = ['e32ff646', '980e7da0'];
 
 /** The releases that keep jobs in an index, or as rows on PostgreSQL. */
 export const JOB_ROW_RELEASES = ENGINE_RELEASES.slice(ENGINE_RELEASES.indexOf('86050e8a'));
+
+/** The releases whose processes share the topics of a directory, and release a topic's lock early on PostgreSQL. */
+export const SHARING_RELEASES = ENGINE_RELEASES.slice(ENGINE_RELEASES.indexOf('c11eca9b'));
 
 /** As a maximum age, it keeps the fixtures from expiring as the calendar advances. */
 export const CENTURY_MS = 100 * 365 * 86_400_000;

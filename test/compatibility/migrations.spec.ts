@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from '@jest/globals';
-import { readFixture } from './fixture.js';
+import { JOB_ROW_RELEASES, readFixture } from './fixture.js';
 import { digestsOf, migrationFiles } from './migration-digests.mjs';
 
 const SOURCE = join(import.meta.dirname, '../../src');
@@ -11,7 +11,7 @@ beforeAll(async () => {
 });
 
 // A database never runs a migration twice. After an edit, old and new databases would differ at the same version.
-describe.each(['980e7da0', '86050e8a', 'c11eca9b'])('the migrations of release %s', (commit) => {
+describe.each(['980e7da0', ...JOB_ROW_RELEASES])('the migrations of release %s', (commit) => {
   const released = readFixture<Record<string, string>>(`${commit}/migrations.json`);
 
   // A file may move, so the path only says where the release had it.

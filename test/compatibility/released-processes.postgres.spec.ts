@@ -7,7 +7,7 @@ import { sql } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { type ProcessOptions, sharedApplication } from '../support/shared-application.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { eventually, JOB_ROW_RELEASES } from './fixture.js';
+import { eventually, JOB_ROW_RELEASES, SHARING_RELEASES } from './fixture.js';
 import { withQueues } from './job-checks.mjs';
 import { expectJobsBothWays, startReleasedWorker } from './released-worker.js';
 import { JOB_API } from './stored-jobs.js';
@@ -34,12 +34,12 @@ describe.each(JOB_ROW_RELEASES)("a process of release %s, next to today's code o
   });
 });
 
-describe("a node of release c11eca9b and one of today's package on PostgreSQL", () => {
+describe.each(SHARING_RELEASES)("a node of release %s and one of today's package on PostgreSQL", (commit) => {
   it.each([
     ['released', 'today'],
     ['today', 'released'],
   ])('share topics and jobs, and lose nothing when the first is killed (%s first)', async (firstName, secondName) => {
-    const { root } = await releasedSource('c11eca9b');
+    const { root } = await releasedSource(commit);
     const { start, seen, lines, fileOf } = await sharedApplication(run, await newDirectory());
     const postgres = { url: await server.createDatabase(), timeoutMs: 30_000 };
     const options = { engine: 'postgres', postgres };

@@ -43,7 +43,7 @@ describe.each(JOB_ROW_RELEASES)("a process of release %s, next to today's code",
   });
 });
 
-// test/queues/released-pairs.spec.ts has the other pairs.
-describe("a process of release c11eca9b and one of today's package on a directory", () => {
-  itSharesADirectory('c11eca9b', GATE_PAIRS, run, newDirectory);
+// test/queues/released-pairs.spec.ts has the other pairs, and the release before.
+describe("a process of release 0ac95589 and one of today's package on a directory", () => {
+  itSharesADirectory('0ac95589', GATE_PAIRS, run, newDirectory);
 });

@@ -1,5 +1,5 @@
 import { describe } from '@jest/globals';
-import { itSharesADirectory, OTHER_PAIRS } from '../compatibility/released-pairs.js';
+import { GATE_PAIRS, itSharesADirectory, OTHER_PAIRS } from '../compatibility/released-pairs.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 
@@ -7,6 +7,10 @@ const newDirectory = temporaryDirectories();
 const run = nodeProcesses();
 
 // test/compatibility/released-processes.spec.ts has the pairs that the gate runs.
+describe("a process of release 0ac95589 and one of today's package on a directory", () => {
+  itSharesADirectory('0ac95589', OTHER_PAIRS, run, newDirectory);
+});
+
 describe("a process of release c11eca9b and one of today's package on a directory", () => {
-  itSharesADirectory('c11eca9b', OTHER_PAIRS, run, newDirectory);
+  itSharesADirectory('c11eca9b', [...GATE_PAIRS, ...OTHER_PAIRS], run, newDirectory);
 });
