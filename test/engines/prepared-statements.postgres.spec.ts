@@ -16,6 +16,8 @@ const stops: (() => Promise<unknown>)[] = [];
 beforeAll(async () => {
   server = await PostgresServer.startOwn();
   url = await server.createDatabase();
+  // A retry must set its own level before any statement takes a snapshot.
+  await sql(url, `ALTER DATABASE ${new URL(url).pathname.slice(1)} SET default_transaction_isolation = serializable`);
 });
 beforeEach(async () => {
   schema = newSchemaName();
@@ -49,14 +51,8 @@ async function parsedBy(work: () => Promise<unknown>): Promise<string[]> {
   return texts;
 }
 
-/** The second call prepares the statement that the first has sent with the settings. */
-async function warmUp(work: () => Promise<unknown>): Promise<void> {
-  await work();
-  await work();
-}
-
 describe('a direct connection', () => {
-  it('parses nothing for a repeated call, whatever its timeout, and keeps the settings', async () => {
+  it('parses nothing for a repeated call, whatever its timeout, and applies the settings', async () => {
     const database = open();
     const text = `SELECT current_schema(), current_setting('enable_seqscan'), current_setting('statement_timeout')`;
     const call = (bytes = 0) => database.transaction([{ text: INSERT }, COMMIT_AND_CHAIN, { text }], { bytes });
@@ -80,13 +76,13 @@ describe('a direct connection', () => {
       await log.append([Buffer.from('a')]);
       await log.read(0, { maxCount: 10, maxBytes: 1000 });
     };
-    await warmUp(work);
+    await work();
     expect((await parsedBy(work)).filter((text) => /append|read_entries/.test(text))).toEqual([]);
   });
 
   it('keeps a bounded number of statements, and no long one', async () => {
     const database = open();
-    await warmUp(() => database.query(PREPARED));
+    await database.query(PREPARED);
     const before = await database.query(PREPARED);
     await database.query('SELECT 1'.padEnd(MAX_PREPARED_LENGTH + 1));
     expect(await database.query(PREPARED)).toEqual(before);
@@ -99,7 +95,7 @@ describe('a direct connection', () => {
     const database = open();
     stops.push(() => sql(url, 'ALTER SYSTEM RESET ALL').then(() => sql(url, 'SELECT pg_reload_conf()')));
     const levels = `SELECT reset_val, setting FROM pg_settings WHERE name = 'synchronous_commit'`;
-    await warmUp(() => database.query(levels));
+    await database.query(levels);
     for (const [configured, used] of [
       ['remote_apply', 'remote_apply'],
       ['off', 'on'],
@@ -132,11 +128,11 @@ describe('no call fails or runs twice', () => {
   it('after DISCARD ALL, and the session then gets nothing that outlasts a call', async () => {
     const connect = jest.spyOn(Client.prototype, 'connect');
     const database = open();
-    await warmUp(() => database.query(INSERT));
+    await database.query(INSERT);
     const client = connect.mock.contexts[0] as Client;
     await client.query('DISCARD ALL');
 
-    for (const n of ['3', '4']) expect(await database.query(INSERT)).toEqual([[n]]);
+    for (const n of ['2', '3']) expect(await database.query(INSERT)).toEqual([[n]]);
     const { rows } = await client.query(`SELECT (${PREPARED})::int AS prepared, current_schema()::text AS schema`);
     expect(rows).toEqual([{ prepared: 0, schema: 'public' }]);
   });
@@ -151,14 +147,14 @@ describe('no call fails or runs twice', () => {
     const migrate = `DROP FUNCTION ${schema}.f;
       CREATE FUNCTION ${schema}.f${signature} LANGUAGE sql AS $$SELECT ${body}$$`;
     const [alone, chained] = [open(), open()];
-    await warmUp(() => alone.transaction([select]));
-    await warmUp(() => chained.transaction([insert, COMMIT_AND_CHAIN, select]));
+    await alone.transaction([select]);
+    await chained.transaction([insert, COMMIT_AND_CHAIN, select]);
     await sql(url, migrate);
 
     expect(await alone.transaction([select])).toEqual([expected]);
-    expect(await chained.transaction([insert, COMMIT_AND_CHAIN, select])).toEqual([['3'], expected]);
-    expect(await sql(url, `SELECT count(*)::int FROM ${schema}.notes`)).toEqual([[3]]);
-    await warmUp(() => alone.transaction([select]));
+    expect(await chained.transaction([insert, COMMIT_AND_CHAIN, select])).toEqual([['2'], expected]);
+    expect(await sql(url, `SELECT count(*)::int FROM ${schema}.notes`)).toEqual([[2]]);
+    await alone.transaction([select]);
     expect(await parsedBy(() => alone.transaction([select]))).toEqual([]);
     // BEGIN, the settings of a call, COMMIT, the function's call and this query.
     expect(await alone.query(PREPARED)).toEqual([['5']]);
@@ -167,11 +163,11 @@ describe('no call fails or runs twice', () => {
   it('after the server has restarted', async () => {
     const connect = jest.spyOn(Client.prototype, 'connect');
     const database = open();
-    await warmUp(() => database.query(INSERT));
+    await database.query(INSERT);
     await server.crash();
     await untilTrue(() => (connect.mock.contexts[0] as Client).connection.stream.destroyed);
     await database.query(INSERT);
-    expect(await database.query('SELECT count(*) FROM notes')).toEqual([['3']]);
+    expect(await database.query('SELECT count(*) FROM notes')).toEqual([['2']]);
   });
 });
 
@@ -179,12 +175,12 @@ it('reports that a call has partly committed if its repeated part fails too', as
   const database = open();
   await sql(url, `CREATE TABLE ${schema}.dropped ()`);
   const call = () => database.transaction([{ text: INSERT }, COMMIT_AND_CHAIN, { text: 'SELECT FROM dropped' }]);
-  await warmUp(call);
+  await call();
   await sql(url, `DROP TABLE ${schema}.dropped`);
 
   const error: unknown = await call().catch((thrown: unknown) => thrown);
   expect([String(error), followsCommit(error)]).toEqual([expect.stringContaining('does not exist'), true]);
-  expect(await sql(url, `SELECT count(*)::int FROM ${schema}.notes`)).toEqual([[3]]);
+  expect(await sql(url, `SELECT count(*)::int FROM ${schema}.notes`)).toEqual([[2]]);
 });
 
 describe('the next client of a PgBouncer session finds no setting or statement', () => {
@@ -193,7 +189,7 @@ describe('the next client of a PgBouncer session finds no setting or statement',
     stops.push(() => pooler.stop());
     const database = open({ url: pooler.url });
     const call = () => database.query(`SELECT pg_backend_pid(), current_schema(), current_setting('enable_seqscan')`);
-    await warmUp(call);
+    await call();
     await pooler.setMode('transaction');
     await call();
 

@@ -6,6 +6,7 @@ import { CommitFailedError } from './postgres.database.js';
 export const SqlState = {
   READ_ONLY_TRANSACTION: '25006',
   FAILED_TRANSACTION: '25P02',
+  NOT_PREPARED: '26000',
   NO_SCHEMA: '3F000',
   NO_PERMISSION: '42501',
   NO_FUNCTION: '42883',

@@ -36,6 +36,6 @@ export type { DatabasePassword, MigrateOptions } from './migrate.options.js';
 export { CommitFailedError, PostgresDatabase, type DatabaseOptions, type Queries } from './postgres.database.js';
 export { CommitWatch, HAS_SYNCHRONOUS_STANDBY, safeCommitSettings } from './safe-commit.js';
 export { checkedSchemaName, quotedName } from './schema-name.js';
-export { reachesOwnBackend, type Statement } from './session.js';
+export { newStatementPrefix, seemsDirect, type Statement } from './session.js';
 export { Standbys, STANDBYS_QUERY } from './standbys.js';
 export { urlClientClass, warnOfIgnoredSchema } from './url-client.js';

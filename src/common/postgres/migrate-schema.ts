@@ -86,7 +86,7 @@ async function begun(client: Client, schema: string): Promise<Client> {
   client.on('error', () => undefined);
   await client.connect();
   try {
-    await client.query(`${BEGIN}; ${applyText(sessionSettings(schema, NO_TIMEOUTS), 'transaction')}`);
+    await client.query(`${BEGIN}; ${applyText(sessionSettings(schema, NO_TIMEOUTS))}`);
     return client;
   } catch (error) {
     await client.end();

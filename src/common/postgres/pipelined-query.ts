@@ -10,8 +10,7 @@ interface DriverQuery {
 type Callback = (error: Error | null, result: QueryResult) => void;
 type DriverQueryClass = new (config: QueryConfig & { queryMode: 'extended' }, callback: Callback) => DriverQuery;
 
-/** Runs one unnamed statement. */
-export type PipelinedQuery = (client: ClientBase, text: string, values: unknown[]) => Promise<QueryResult>;
+export type PipelinedQuery = (client: ClientBase, query: QueryConfig) => Promise<QueryResult>;
 
 /**
  * Sends the prelude and a statement in one round trip, with a single Sync message. The server runs them as one
@@ -44,10 +43,9 @@ export function pipelinedAfter(prelude: readonly string[]): PipelinedQuery {
       else this.pending -= 1;
     }
   }
-  return (client, text, values) =>
+  return (client, query) =>
     new Promise((resolve, reject) => {
       const done: Callback = (error, result) => (error ? reject(error) : resolve(result));
-      // OpenTelemetry replaces a query without a name by a plain copy, if it adds comments to the SQL.
-      client.query(new QueryWithPrelude({ name: '', text, values, queryMode: 'extended' }, done));
+      client.query(new QueryWithPrelude({ ...query, queryMode: 'extended' }, done));
     });
 }

@@ -6,7 +6,7 @@ import { isolatedClientClass, URL_OPTIONS_ONLY } from './isolated-client.js';
 import type { DatabasePassword } from './migrate.options.js';
 import { CommitWatch } from './safe-commit.js';
 import { sessionSettings } from './session-settings.js';
-import { Sessions, type Session, type Statement } from './session.js';
+import { Sessions, type Statement } from './session.js';
 
 /** Runs statements, either in a transaction or in autocommit mode. */
 export interface Queries {
@@ -81,11 +81,12 @@ export class PostgresDatabase implements Queries {
     // An unhandled connection error crashes the process. The pool only reports errors of idle connections.
     pool.on('error', onLost);
     pool.on('connect', (client) => client.on('error', onLost));
-    return new PostgresDatabase(pool, sockets, new Sessions(sessionSettings(options.schema, options)), options.schema);
+    const sessions = new Sessions(sessionSettings(options.schema, options), options.applicationName);
+    return new PostgresDatabase(pool, sockets, sessions, options.schema);
   }
 
   async run<Row extends object>(statement: Statement, values: readonly unknown[] = []): Promise<Row[]> {
-    return this.withClient(async (client, session) => (await session.alone(client, statement, [...values])).rows);
+    return this.withClient(async (client) => (await this.sessions.alone(client, statement, [...values])).rows);
   }
 
   /**
@@ -94,10 +95,10 @@ export class PostgresDatabase implements Queries {
    * @throws whatever `work` threw, after a rollback
    */
   async transaction<T>(work: (queries: Queries) => Promise<T>): Promise<T> {
-    return this.withClient(async (client, session) => {
-      await client.query(session.beginText);
+    return this.withClient(async (client) => {
+      await this.sessions.begin(client);
       const result = await work({
-        run: async (statement, values = []) => (await session.inTransaction(client, statement, [...values])).rows,
+        run: async (statement, values = []) => (await this.sessions.inTransaction(client, statement, [...values])).rows,
       });
       const { command } = await client.query('COMMIT');
       // COMMIT of a failed transaction succeeds, but with the command tag ROLLBACK.
@@ -118,13 +119,13 @@ export class PostgresDatabase implements Queries {
     for (const socket of this.sockets) socket.destroy();
   }
 
-  private async withClient<T>(use: (client: PoolClient, session: Session) => Promise<T>): Promise<T> {
+  private async withClient<T>(use: (client: PoolClient) => Promise<T>): Promise<T> {
     const client = await this.pool.connect();
     try {
-      const session = this.sessions.of(client) ?? (await this.sessions.setUp(client));
+      await this.sessions.setUp(client);
       const result = await CommitWatch.around((watch) => {
         watch(client);
-        return use(client, session);
+        return use(client);
       });
       client.release();
       return result;

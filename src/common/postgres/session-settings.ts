@@ -27,15 +27,16 @@ export function sessionSettings(schema: string, timeouts: ServerTimeouts): Sessi
     TimeZone: 'UTC',
     bytea_output: 'hex',
     extra_float_digits: '1',
+    array_nulls: 'on',
     standard_conforming_strings: 'on',
   };
 }
 
-/** A SELECT without a FROM clause that applies the settings, and those of a safe commit. */
-export function applyText(settings: SessionSettings, scope: 'session' | 'transaction'): string {
+/** A SELECT without a FROM clause that applies the settings, and those of a safe commit, to this transaction. */
+export function applyText(settings: SessionSettings): string {
   const { escapeLiteral } = loadPg();
   const calls = Object.entries(settings).map(
-    ([name, value]) => `pg_catalog.set_config('${name}', ${escapeLiteral(value)}, ${scope === 'transaction'})`,
+    ([name, value]) => `pg_catalog.set_config('${name}', ${escapeLiteral(value)}, true)`,
   );
-  return `SELECT ${calls.join(', ')}, ${safeCommitSettings(scope)}`;
+  return `SELECT ${calls.join(', ')}, ${safeCommitSettings('transaction')}`;
 }

@@ -1,65 +1,100 @@
-import type { ClientBase, QueryResult } from 'pg';
-import { pipelinedAfter } from './pipelined-query.js';
+import { randomBytes } from 'node:crypto';
+import type { ClientBase, QueryConfig, QueryResult } from 'pg';
+import { serverErrorOf, SqlState } from './database-errors.js';
+import { pipelinedAfter, type PipelinedQuery } from './pipelined-query.js';
 import { applyText, BEGIN, type SessionSettings } from './session-settings.js';
 
-/** The name must be unique. On a direct connection, the server prepares the statement once under that name. */
+/** The name must be unique. On a direct connection, the server prepares the statement once. */
 export interface Statement {
   readonly name: string;
   readonly text: string;
 }
 
-/** How to run statements with our settings on one kind of connection. Each step is one round trip. */
-export interface Session {
-  readonly beginText: string;
-  inTransaction(client: ClientBase, statement: Statement, values: unknown[]): Promise<QueryResult>;
-  alone(client: ClientBase, statement: Statement, values: unknown[]): Promise<QueryResult>;
+/** With NULL, `set_config` returns the value with which the session began. */
+const FIRST_NAME = "SELECT pg_catalog.set_config('application_name', NULL, true) AS name";
+const BACKEND = 'pg_catalog.pg_backend_pid()::pg_catalog.text AS backend';
+
+/**
+ * Whether the server session began with this connection's name. A proxy that only routes, such as Neon's, passes that
+ * name on. A pooler opens its sessions itself, and sets each client's name later.
+ *
+ * This is a guess. Use it only where a wrong one is harmless.
+ */
+export async function seemsDirect(client: ClientBase, applicationName: string): Promise<boolean> {
+  const { rows } = await client.query<{ name: string }>(FIRST_NAME);
+  return rows[0]?.name === applicationName;
 }
 
-const prepared: Session['alone'] = (client, { name, text }, values) => client.query({ name, text, values });
+/** Begins the names of one connection's statements. Other clients may prepare theirs in the same server session. */
+export function newStatementPrefix(): string {
+  return `mmmq_${randomBytes(6).toString('hex')}_`;
+}
 
-/** The server session belongs to the connection, so it keeps settings and prepared statements. */
-const DIRECT: Session = { beginText: BEGIN, inTransaction: prepared, alone: prepared };
-
-/** Each transaction may get another server session, which other clients use too. Nothing outlives the transaction. */
-function pooled(settings: SessionSettings): Session {
-  const apply = applyText(settings, 'transaction');
-  // Unlike SET TRANSACTION, this form logs no warning outside a transaction block. It also ends with the transaction.
-  const pipelined = pipelinedAfter([`SET transaction_isolation = 'read committed'`, apply]);
-  return {
-    beginText: `${BEGIN}; ${apply}`,
-    inTransaction: (client, { text }, values) => client.query({ text, values }),
-    alone: (client, { text }, values) => pipelined(client, text, values),
-  };
+/** What a connection has prepared, and in which server process. */
+interface Prepared {
+  readonly backend: string;
+  readonly prefix: string;
+  /** The server's name for each statement's name. */
+  readonly names: Map<string, string>;
 }
 
 /**
- * An SQL condition that holds only on a direct connection. A pooler announces a process id of its own making, because
- * it has to route cancel requests.
+ * Runs statements with our settings, each in one round trip. Other clients may use the same server session, so the
+ * settings end with each transaction.
  */
-export function reachesOwnBackend(client: ClientBase): string {
-  const { processID } = client as unknown as { readonly processID: number | null };
-  return `pg_catalog.pg_backend_pid() = ${processID}`;
-}
-
-/** Finds out, once per connection, whether it leads to the server or to a pooler. */
 export class Sessions {
-  private readonly known = new WeakMap<ClientBase, Session>();
-  private readonly pooled: Session;
-  private readonly applyToSession: string;
+  private readonly known = new WeakSet<ClientBase>();
+  private readonly prepared = new WeakMap<ClientBase, Prepared>();
+  private readonly beginText: string;
+  private readonly pipelined: PipelinedQuery;
 
-  constructor(settings: SessionSettings) {
-    this.pooled = pooled(settings);
-    this.applyToSession = applyText({ ...settings, default_transaction_isolation: 'read committed' }, 'session');
+  constructor(
+    settings: SessionSettings,
+    private readonly applicationName: string,
+  ) {
+    const apply = applyText(settings);
+    this.beginText = `${BEGIN}; ${apply}, ${BACKEND}`;
+    // Unlike SET TRANSACTION, this form logs no warning outside a transaction block. It also ends with the transaction.
+    this.pipelined = pipelinedAfter([`SET transaction_isolation = 'read committed'`, apply]);
   }
 
-  of(client: ClientBase): Session | undefined {
-    return this.known.get(client);
+  /** Call it before each use of a connection. Only the first call asks the server. */
+  async setUp(client: ClientBase): Promise<void> {
+    if (this.known.has(client)) return;
+    this.known.add(client);
+    if (!(await seemsDirect(client, this.applicationName))) return;
+    const { rows } = await client.query(`SELECT ${BACKEND}`);
+    this.prepared.set(client, { backend: rows[0].backend, prefix: newStatementPrefix(), names: new Map() });
   }
 
-  async setUp(client: ClientBase): Promise<Session> {
-    const { rowCount } = await client.query(`${this.applyToSession} WHERE ${reachesOwnBackend(client)}`);
-    const session = rowCount === 1 ? DIRECT : this.pooled;
-    this.known.set(client, session);
-    return session;
+  async begin(client: ClientBase): Promise<void> {
+    // The driver returns one result for each statement.
+    const [, { rows }] = (await client.query(this.beginText)) as unknown as [QueryResult, QueryResult];
+    // A pooler has chosen another session, where a missing statement would abort the transaction.
+    if (rows[0].backend !== this.prepared.get(client)?.backend) this.prepared.delete(client);
+  }
+
+  inTransaction(client: ClientBase, statement: Statement, values: unknown[]): Promise<QueryResult> {
+    return client.query(this.queryOf(client, `${statement.name} in a transaction`, statement.text, values));
+  }
+
+  async alone(client: ClientBase, { name, text }: Statement, values: unknown[]): Promise<QueryResult> {
+    try {
+      return await this.pipelined(client, this.queryOf(client, name, text, values));
+    } catch (error) {
+      if (serverErrorOf(error).sqlState !== SqlState.NOT_PREPARED) throw error;
+      this.prepared.delete(client);
+      return this.pipelined(client, this.queryOf(client, name, text, values));
+    }
+  }
+
+  /** @param key differs for {@link alone}, which cannot tell in which session it has prepared a statement */
+  private queryOf(client: ClientBase, key: string, text: string, values: unknown[]): QueryConfig {
+    const prepared = this.prepared.get(client);
+    // OpenTelemetry replaces a query without a name by a plain copy, if it adds comments to the SQL.
+    if (prepared === undefined) return { name: '', text, values };
+    const name = prepared.names.get(key) ?? prepared.prefix + prepared.names.size;
+    prepared.names.set(key, name);
+    return { name, text, values };
   }
 }

@@ -1,6 +1,6 @@
 import type { Client, ClientConfig } from 'pg';
 import { inBackground, monotonicMs, RunningTimer, Semaphore, WaitEnd } from '../../common/async/index.js';
-import { isolatedClientClass, loadPg } from '../../common/postgres/index.js';
+import { isolatedClientClass, loadPg, seemsDirect } from '../../common/postgres/index.js';
 import { errorMessage } from '../../core/index.js';
 import { ConnectionQuota, isTooManyConnections } from './connection-quota.js';
 import { DirectSession } from './direct-session.js';
@@ -175,7 +175,7 @@ export class ConnectionPool {
     }
     // A timeout may have closed it meanwhile.
     if (!client.connection.stream.destroyed) this.quota.onConnected(client);
-    await DirectSession.startIfDirect(client);
+    if (await seemsDirect(client, APPLICATION_NAME)) DirectSession.start(client);
   }
 
   private destroy(client: Client): void {

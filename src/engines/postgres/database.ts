@@ -5,7 +5,6 @@ import { APPLICATION_NAME, ConnectionPool, type SendGuard, TimeoutError } from '
 import { followsCommit, type Row, type Statement, type Value } from './pipeline.js';
 import type { PostgresOptions } from './postgres.options.js';
 import { StalledSessions } from './stalled-sessions.js';
-import type { Settings } from './statement.js';
 
 export type EngineLogger = Pick<LoggerService, 'log' | 'warn' | 'error'>;
 
@@ -51,7 +50,6 @@ export class Database {
    */
   readonly incarnationSql: string;
   readonly stalled: StalledSessions;
-  private readonly settings: Settings;
   private readonly preludeSql: string;
   /** Also fails on any incarnation but `$3`. */
   private readonly guardedPreludeSql: string;
@@ -72,8 +70,7 @@ export class Database {
     this.incarnationSql = `concat(extract(epoch FROM pg_postmaster_start_time())::numeric, '/',
       pg_relation_filepath('"${options.schema}".cluster'), '/',
       (SELECT xmin FROM "${options.schema}".broker_version WHERE version = 1))`;
-    this.settings = settingsOf(options.schema);
-    this.preludeSql = options.isReadOnly === true ? `${SET_FOR_CALL}, ${SET_READ_ONLY}` : SET_FOR_CALL;
+    this.preludeSql = preludeOf(options);
     this.guardedPreludeSql = `${this.preludeSql},
       CASE WHEN ${this.incarnationSql} <> $3 THEN "${options.schema}".fail('${RESTARTED}') END`;
     this.stalled = new StalledSessions(
@@ -217,9 +214,8 @@ export class Database {
   }
 
   private prelude(timeoutMs: number, lockTimeoutMs: number, incarnation?: string): Statement {
-    const { settings } = this;
-    if (incarnation === undefined) return { text: this.preludeSql, values: [timeoutMs, lockTimeoutMs], settings };
-    return { text: this.guardedPreludeSql, values: [timeoutMs, lockTimeoutMs, incarnation], settings };
+    if (incarnation === undefined) return { text: this.preludeSql, values: [timeoutMs, lockTimeoutMs] };
+    return { text: this.guardedPreludeSql, values: [timeoutMs, lockTimeoutMs, incarnation] };
   }
 
   private failure(error: unknown): MmmqError {
@@ -242,24 +238,26 @@ const ASSERT_WRITABLE: Statement = {
     THEN fail('the server is read-only, and the URL must lead to the primary') END`,
 };
 
-/**
- * These are set in each transaction, also on a direct connection. The timeouts depend on the call. A reload of the
- * server's configuration can change the level of commits. Instrumentation may replace the name by which nodes recognize
- * each other's sessions.
- */
-const SET_FOR_CALL = `SELECT pg_catalog.set_config('statement_timeout', $1, true),
-  pg_catalog.set_config('lock_timeout', $2, true), ${safeCommitSettings('transaction')},
-  pg_catalog.set_config('application_name', '${APPLICATION_NAME}', true)`;
-const SET_READ_ONLY = "pg_catalog.set_config('transaction_read_only', 'on', true)";
-
 /** The plans must stay index scans while a new table grows without statistics. */
 const PLANNER = { plan_cache_mode: 'force_generic_plan', enable_seqscan: 'off', enable_bitmapscan: 'off', jit: 'off' };
 
-function settingsOf(schema: string): Settings {
-  const entries = Object.entries({ search_path: `"${schema}", pg_temp`, ...PLANNER });
-  const calls = (isLocal: boolean): string =>
-    entries.map(([name, value]) => `pg_catalog.set_config('${name}', '${value}', ${isLocal})`).join(', ');
-  return { transaction: calls(true), session: calls(false) };
+/**
+ * The first statement of each transaction, with the call's timeouts as `$1` and `$2`. No connection can prove that
+ * the application does not share its session, so all settings end with the transaction.
+ */
+function preludeOf({ schema, isReadOnly }: PostgresOptions): string {
+  const settings = {
+    search_path: `"${schema}", pg_temp`,
+    // Instrumentation may replace the name by which nodes recognize each other's sessions.
+    application_name: APPLICATION_NAME,
+    array_nulls: 'on',
+    standard_conforming_strings: 'on',
+    ...PLANNER,
+    ...(isReadOnly === true && { transaction_read_only: 'on' }),
+  };
+  const calls = Object.entries(settings).map(([name, value]) => `pg_catalog.set_config('${name}', '${value}', true)`);
+  return `SELECT pg_catalog.set_config('statement_timeout', $1, true), pg_catalog.set_config('lock_timeout', $2, true),
+    ${safeCommitSettings('transaction')}, ${calls.join(', ')}`;
 }
 
 /** Converts the error of a call that writes, which may have committed although it failed. */

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import type { Client, Connection, Submittable } from 'pg';
-import { CommitWatch, serverErrorOf } from '../../common/postgres/index.js';
+import { CommitWatch, serverErrorOf, SqlState } from '../../common/postgres/index.js';
 import { DirectSession } from './direct-session.js';
 import type { Statement, WireStatement } from './statement.js';
 
@@ -13,10 +13,7 @@ export type Row = readonly (string | null)[];
 const BEGIN: Statement = { text: 'BEGIN ISOLATION LEVEL READ COMMITTED' };
 const COMMIT: Statement = { text: 'COMMIT' };
 const ROLLBACK: Statement = { text: 'ROLLBACK' };
-const DEALLOCATE: Statement = { text: 'DEALLOCATE ALL' };
 
-/** The session was reset, as by `DISCARD ALL`. `BEGIN` is prepared too, so nothing runs without the settings. */
-const NOT_PREPARED = '26000';
 /** A prepared statement keeps the types of its parameters and its result, which a migration may have changed. */
 const MAY_BE_OUTDATED = /^(0A000|42)/;
 
@@ -32,7 +29,7 @@ export function transact(client: Client, statements: readonly Statement[]): Prom
     watch(client);
     const session = DirectSession.of(client);
     const all = [BEGIN, ...statements, COMMIT];
-    const wire = all.map((statement) => session?.toWire(statement) ?? unprepared(statement));
+    const wire = all.map((statement): WireStatement => session?.toWire(statement) ?? statement);
     const first = await send(client, wire);
     const isPrepared = wire[first.results.length]?.isPrepared === true;
     const { results, committed, error } = isPrepared ? await recover(client, all, first) : first;
@@ -62,23 +59,21 @@ interface Outcome {
   readonly error: Error | undefined;
 }
 
-/** Leaves nothing in the session, which a pooler gives to other clients afterwards. */
-function unprepared({ text, values, settings }: Statement): WireStatement {
-  return { text: settings === undefined ? text : `${text}, ${settings.transaction}`, values };
-}
-
 /** If a statement may have failed only because it was prepared, sends what has not committed again, unprepared. */
 async function recover(client: Client, statements: readonly Statement[], failed: Outcome): Promise<Outcome> {
   const { sqlState = '' } = serverErrorOf(failed.error);
-  const wasReset = sqlState === NOT_PREPARED;
+  // The session was reset, as by `DISCARD ALL`, or a pooler has chosen another one.
+  const wasReset = sqlState === SqlState.NOT_PREPARED;
   if (!wasReset && !MAY_BE_OUTDATED.test(sqlState)) return failed;
+  // `DEALLOCATE ALL` would also remove the statements of other clients that share the session.
+  const outdated = DirectSession.of(client)?.statementNames;
   // If something else resets the session, it may also share it.
   if (wasReset) DirectSession.end(client);
   else DirectSession.start(client);
-  const restart = wasReset ? [ROLLBACK, BEGIN] : [ROLLBACK, DEALLOCATE, BEGIN];
+  const restart = [ROLLBACK, BEGIN];
   // The first statement is a `BEGIN`.
   const kept = Math.max(1, failed.committed);
-  const again = await send(client, [...restart, ...statements.slice(kept)].map(unprepared));
+  const again = await send(client, [...restart, ...statements.slice(kept)], outdated);
   return {
     results: [[], ...failed.results.slice(1, kept), ...again.results.slice(restart.length)],
     committed: again.committed === 0 ? failed.committed : kept + again.committed - restart.length,
@@ -86,9 +81,13 @@ async function recover(client: Client, statements: readonly Statement[], failed:
   };
 }
 
-function send(client: Client, statements: readonly WireStatement[]): Promise<Outcome> {
+function send(
+  client: Client,
+  statements: readonly WireStatement[],
+  outdated: readonly string[] = [],
+): Promise<Outcome> {
   return new Promise((resolve) => {
-    const pipeline: Pipeline = new Pipeline(statements, (error) =>
+    const pipeline: Pipeline = new Pipeline(statements, outdated, (error) =>
       resolve({ results: pipeline.results, committed: pipeline.committed, error: error ?? undefined }),
     );
     client.query(pipeline);
@@ -109,9 +108,13 @@ class Pipeline extends EventEmitter implements Submittable {
   committed = 0;
   private rows: Row[] = [];
 
-  /** @param statements the last is a `COMMIT` */
+  /**
+   * @param statements the last is a `COMMIT`
+   * @param outdated the names of prepared statements to remove first, if the server has them
+   */
   constructor(
     private readonly statements: readonly WireStatement[],
+    private readonly outdated: readonly string[],
     readonly callback: Callback,
   ) {
     super();
@@ -120,6 +123,7 @@ class Pipeline extends EventEmitter implements Submittable {
 
   submit(connection: Connection): void {
     connection.stream.cork();
+    for (const name of this.outdated) connection.close({ type: 'S', name }, true);
     for (const { text, values = [], name = '', isPrepared = false } of this.statements) {
       if (!isPrepared) connection.parse({ name, text, types: [] }, true);
       const encoded = values.map((value) => (typeof value === 'number' ? String(value) : value));

@@ -7,14 +7,6 @@ export interface Statement {
   readonly values?: readonly Value[];
   /** Whether its rows precede those of the last statement in the result. */
   readonly isReturned?: boolean;
-  /** Continues the select list with which the text ends. A direct connection sends these settings only once. */
-  readonly settings?: Settings;
-}
-
-/** The same `set_config` calls for each scope. */
-export interface Settings {
-  readonly transaction: string;
-  readonly session: string;
 }
 
 /** A statement as it is sent on one connection. */

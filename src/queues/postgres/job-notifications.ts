@@ -1,8 +1,13 @@
 import { randomBytes } from 'node:crypto';
 import type { Client } from 'pg';
 import { clearTimeout, endsWithin, Loop, setTimeout, unreferencedClock } from '../../common/async/index.js';
-import { isolatedClientClass } from '../../common/postgres/index.js';
-import { clientConfigOf, ConnectionQuota, isTooManyConnections } from '../../engines/postgres/queues/index.js';
+import { isolatedClientClass, seemsDirect } from '../../common/postgres/index.js';
+import {
+  APPLICATION_NAME,
+  clientConfigOf,
+  ConnectionQuota,
+  isTooManyConnections,
+} from '../../engines/postgres/queues/index.js';
 import type { JobDatabase } from './job-database.js';
 import { holdPresence } from './node-registry.js';
 
@@ -81,16 +86,13 @@ export class JobNotifications {
     try {
       if (!wasListening) {
         await client.connect();
-        const pid = await backendOf(client);
-        // Any proxy announces a process id of its own making.
-        const isDirect = pid === String((client as Client & { processID: number }).processID);
-        this.canListen = isDirect || (await this.keepsItsSession(client, pid));
+        this.canListen = await this.keepsItsSession(client);
         if (!this.canListen) {
           this.drop(client);
           return UNTIL_WOKEN_MS;
         }
         // If a pooler's mode changed, other clients would get the lock and its settings, and keep a dead node listed.
-        if (isDirect) await holdPresence(client, this.node.id);
+        if (await seemsDirect(client, APPLICATION_NAME)) await holdPresence(client, this.node.id);
       }
       // The query also finds a dead connection, and a schema that was created again.
       const { rows } = await client.query<{ channel: string }>("SELECT 'mmmq_jobs_' || $1::regclass::oid AS channel", [
@@ -109,10 +111,11 @@ export class JobNotifications {
   }
 
   /**
-   * Whether a connection through a proxy always reaches the same server session, as `LISTEN` requires. A pooler in
-   * transaction mode does not: it hands the session to other clients.
+   * Whether the connection has a server session to itself, as `LISTEN` requires. A pooler in transaction mode hands the
+   * session to other clients, and PGlite has only one for all.
    */
-  private async keepsItsSession(client: Client, pid: string | undefined): Promise<boolean> {
+  private async keepsItsSession(client: Client): Promise<boolean> {
+    const pid = await backendOf(client);
     // With most poolers, the session now moves to another connection. Finding that out first avoids leaving a trial
     // `LISTEN` in a session that others use.
     const [other] = await this.node.database.query('SELECT pg_backend_pid()');

@@ -1,4 +1,4 @@
-export { clientConfigOf } from '../connection-pool.js';
+export { APPLICATION_NAME, clientConfigOf } from '../connection-pool.js';
 export { ConnectionQuota, isTooManyConnections } from '../connection-quota.js';
 export { COMMIT_AND_CHAIN, Database, type EngineLogger, writeFailure } from '../database.js';
 export { readEntries } from '../entries.js';
