@@ -28,6 +28,13 @@ export {
   Reject,
   RetryLater,
 } from './consumer/index.js';
+export {
+  DurableEventsHandler,
+  type DurableEventsHandlerOptions,
+  DurableOnEvent,
+  type DurableOnEventOptions,
+  type PayloadClass,
+} from './durable/index.js';
 export type { LocalConsumerOptions, LocalDeliveryOptions, LocalProducerOptions } from './local/index.js';
 export {
   NotStoredError,

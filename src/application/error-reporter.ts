@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { type FactoryProvider, Logger, type Type } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
 import { inBackground } from '../common/async/index.js';
@@ -10,6 +11,7 @@ import { MMMQ_SETTINGS, type MmmqSettings } from './mmmq.settings.js';
 /** Passes failures to the option `onError`. A provider is looked up late, so that it may inject the producer. */
 export class ErrorReporter {
   private readonly logger = new SafeLogger(new Logger('MmmqModule'));
+  private readonly reportingNotStored = new AsyncLocalStorage<true>();
 
   constructor(
     private readonly settings: MmmqSettings,
@@ -18,9 +20,13 @@ export class ErrorReporter {
 
   /** Never throws. The handler's own calls get neither the transaction nor the trace of the attempt. */
   report(error: unknown, failure: Failure): void {
+    const call = (): unknown => this.handler()?.onError(error, failure);
+    const isNotStored = failure.kind === 'listener' && failure.isNotStored === true;
+    // A handler that emits an event, which cannot be stored either, would otherwise be called without end.
+    if (isNotStored && this.reportingNotStored.getStore() === true) return;
     inBackground(async () => {
       try {
-        await this.handler()?.onError(error, failure);
+        await (isNotStored ? this.reportingNotStored.run(true, call) : call());
       } catch (thrown) {
         this.logger.error(
           `onError failed: ${errorMessage(thrown)}`,

@@ -119,6 +119,8 @@ export interface ConsoleOptions extends OperationsOptions, OperationsRouteOption
 /** A failed attempt of a listener. */
 export interface ListenerFailure extends ListenerErrorContext {
   readonly kind: 'listener';
+  /** True if an event could not be stored for a durable handler. `attempt` is then 0, and `offset` is -1. */
+  readonly isNotStored?: boolean | undefined;
 }
 
 /** A failed attempt of a job. */

@@ -9,7 +9,10 @@ import { type DurableHandler, findHandlers, nameConflict } from './durable-handl
 import type { HandlerHost, HandlerKind } from './handler-host.js';
 
 /** By decorator. A declaration holds no code, because it may come from the other build of this package. */
-const KINDS: Readonly<Record<string, () => Promise<HandlerKind>>> = {};
+const KINDS: Readonly<Record<string, () => Promise<HandlerKind>>> = {
+  '@DurableOnEvent': () => import('./events/emitter.bridge.js'),
+  '@DurableEventsHandler': () => import('./events/cqrs.bridge.js'),
+};
 
 const KEEP_HANDLED_MS = 86_400_000;
 /**
@@ -22,6 +25,7 @@ const DELIVERY: LocalDeliveryOptions = { start: 'first', batch: undefined };
 export class DurableHandlers implements HandlerHost {
   /** The delivery options of the handlers, by name. Filled by {@link connect}. */
   readonly deliveries: Map<string, LocalDeliveryOptions> = new Map();
+  pendingWrites = 0;
   private connected: Promise<void> | undefined;
 
   constructor(

@@ -7,6 +7,8 @@ import type { DurableHandler } from './durable-handler.js';
 /** What the code of one decorator gets from the application. */
 export interface HandlerHost {
   readonly modules: ModulesContainer;
+  /** Events that are emitted and not stored yet. The test helpers wait for them. */
+  pendingWrites: number;
   /** A provider of any module. */
   get<Value>(token: InjectionToken<Value>): Value;
   /**

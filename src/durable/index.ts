@@ -1,1 +1,9 @@
+/** @internal */
 export { DurableHandlers } from './durable-handlers.js';
+export {
+  DurableEventsHandler,
+  type DurableEventsHandlerOptions,
+  DurableOnEvent,
+  type DurableOnEventOptions,
+} from './events/event.decorators.js';
+export type { PayloadClass } from './payload/index.js';

@@ -12,6 +12,7 @@ import { type Clock, systemClock } from '../common/async/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 import { BROADCASTS } from '../consumer/index.js';
 import { ENGINE, type Engine, ErrorCode, MmmqError, settingsError, stagingOf } from '../core/index.js';
+import { DurableHandlers } from '../durable/index.js';
 import { MemoryEngine } from '../engines/memory/index.js';
 import type { Broadcasts } from '../in-process/index.js';
 import { holdTestMemory } from '../queues/connection/index.js';
@@ -172,7 +173,7 @@ async function settled(
     await timed.publishDue();
     // A worker whose backoff has just ended needs a turn to show it.
     if (clock !== undefined) await setImmediate();
-    const undelivered = [...undeliveredOf(registry, topicQueues), ...unfinishedBroadcastOf(app)];
+    const undelivered = [...undeliveredOf(registry, topicQueues), ...unfinishedBroadcastOf(app), ...emitsOf(app)];
     const wakeAt = clock?.nextWakeAt ?? Infinity;
     const busy = undelivered.find(({ isBackingOff }) => !isBackingOff || wakeAt === Infinity);
     const committed = busy === undefined ? await committedMessage(app, topicQueues) : undefined;
@@ -187,6 +188,12 @@ async function settled(
 function unfinishedBroadcastOf(app: INestApplicationContext): readonly Undelivered[] {
   const description = providerOf<Broadcasts>(app, BROADCASTS)?.waiting;
   return description === undefined ? [] : [{ description, isBackingOff: false }];
+}
+
+/** A test cannot await the `emit` of the code that it calls. */
+function emitsOf(app: INestApplicationContext): readonly Undelivered[] {
+  const { pendingWrites = 0 } = providerOf(app, DurableHandlers) ?? {};
+  return pendingWrites === 0 ? [] : [{ description: 'an emitted event is not stored yet', isBackingOff: false }];
 }
 
 export function providerOf<Value>(app: INestApplicationContext, token: Type<Value> | symbol): Value | undefined {

@@ -1,0 +1,123 @@
+/*
+ * Everything that depends on @nestjs/cqrs. The package is not imported, so it is no peer, and a bundle or Jest cannot
+ * give us another copy than the application's.
+ */
+import { randomUUID } from 'node:crypto';
+import { DiscoveryService } from '@nestjs/core';
+import type { Observable } from 'rxjs';
+import { ignore } from '../../common/async/index.js';
+import { providedObjects } from '../../consumer/index.js';
+import type { DurableHandler } from '../durable-handler.js';
+import type { HandlerHost } from '../handler-host.js';
+import type { EventsHandlerDeclaration } from './event.decorators.js';
+import { HandlerTopic, type Subscription } from './handler-topic.js';
+import { wrapMethod } from './wrap-method.js';
+
+interface EventBus extends Pick<Observable<unknown>, 'subscribe'> {
+  /** From version 11 on. */
+  readonly eventIdProvider?: { getEventId(type: object): string | null };
+}
+
+const BUS_METHODS = ['publish', 'publishAll', 'registerSagas', 'subscribe'];
+/** The key under which `@EventsHandler` gives a class its id. A subclass without a handler inherits the id. */
+const EVENT_METADATA = '__event__';
+const NOT_PUBLISHED =
+  'has reached the event bus without publish or publishAll, as from bridgeEventsTo, so it is not stored; if it comes ' +
+  'from another service, keep @EventsHandler';
+
+/** Makes each publish store a message for the `@DurableEventsHandler` classes that handle the event. */
+export function connect(handlers: readonly DurableHandler<EventsHandlerDeclaration>[], host: HandlerHost): void {
+  const subscriptions = HandlerTopic.subscriptionsOf(handlers, host);
+  // As `@EventsHandler` does. Otherwise the handlers of a base class would begin to get these events.
+  for (const type of subscriptions.flatMap(({ declaration }) => declaration.events))
+    if (!Reflect.hasOwnMetadata(EVENT_METADATA, type))
+      Reflect.defineMetadata(EVENT_METADATA, { id: randomUUID() }, type);
+  for (const { prototype, instance } of providedObjects(new DiscoveryService(host.modules)))
+    if (instance !== undefined && BUS_METHODS.every((method) => method in prototype))
+      new BusBridge(instance as unknown as EventBus, subscriptions).attach();
+}
+
+/** It wraps the bus and not its publisher, which the application may replace at any time. */
+class BusBridge {
+  private readonly byEventId = new Map<unknown, Subscription<EventsHandlerDeclaration>[]>();
+  private readonly stored = new WeakSet<object>();
+  /** The events of the `publishAll` that is on the stack. A subclass of the bus may pass them on to `publish`. */
+  private batch: ReadonlySet<unknown> | undefined;
+
+  constructor(
+    private readonly bus: EventBus,
+    subscriptions: readonly Subscription<EventsHandlerDeclaration>[],
+  ) {
+    for (const subscription of subscriptions)
+      for (const id of new Set(subscription.declaration.events.map((type) => this.idOf(type))))
+        this.byEventId.set(id, [...(this.byEventId.get(id) ?? []), subscription]);
+  }
+
+  attach(): void {
+    wrapMethod(this.bus, 'publish', (publish, event) => {
+      const writes = this.batch?.has(event) === true ? [] : this.store(event);
+      return afterWrites(writes, publish());
+    });
+    wrapMethod(this.bus, 'publishAll', (publishAll, events) =>
+      Array.isArray(events) ? this.publishAll(events, publishAll) : publishAll(),
+    );
+    this.bus.subscribe((event) => {
+      for (const { topic } of this.subscriptionsTo(event))
+        if (!this.stored.has(event as object)) topic.warn(NOT_PUBLISHED, () => `the event ${nameOf(event)}`);
+    });
+  }
+
+  private publishAll(events: readonly unknown[], proceed: () => unknown): unknown {
+    const writes = events.flatMap((event) => this.store(event));
+    if (writes.length === 0) return proceed();
+    const outer = this.batch;
+    this.batch = new Set(events);
+    try {
+      return afterWrites(writes, proceed());
+    } finally {
+      this.batch = outer;
+    }
+  }
+
+  private store(event: unknown): Promise<void>[] {
+    return this.subscriptionsTo(event).map(({ declaration, topic }) => {
+      this.stored.add(event as object);
+      return topic.store(nameOf(event), [event], declaration);
+    });
+  }
+
+  private subscriptionsTo(event: unknown): readonly Subscription<EventsHandlerDeclaration>[] {
+    if (typeof event !== 'object' || typeof event?.constructor !== 'function') return [];
+    return this.byEventId.get(this.idOf(event.constructor)) ?? [];
+  }
+
+  private idOf(type: object): unknown {
+    const provided = this.bus.eventIdProvider?.getEventId(type);
+    return provided ?? (Reflect.getMetadata(EVENT_METADATA, type) as { id: string } | undefined)?.id;
+  }
+}
+
+function nameOf(event: unknown): string {
+  return (event as object).constructor.name;
+}
+
+/**
+ * Makes an `await` of the publisher's result wait for the writes too. An array or an Observable stays one, because the
+ * application may pass it to `Promise.all` or subscribe to it.
+ */
+function afterWrites(writes: readonly Promise<void>[], result: unknown): unknown {
+  if (writes.length === 0) return result;
+  const written = Promise.all(writes);
+  const promised = (value: unknown): Promise<unknown> => {
+    const both = Promise.all([value, written]).then(([resolved]) => resolved);
+    // A failed write is logged, and `commit()` of versions 10 and 11 discards this promise.
+    written.catch(() => both.catch(ignore));
+    return both;
+  };
+  const promise = promised(result);
+  if (typeof result !== 'object' || result === null || 'then' in result) return promise;
+  const standIn = Array.isArray(result) ? result.map(promised) : (Object.create(result) as object);
+  for (const method of ['then', 'catch', 'finally'] as const)
+    Object.defineProperty(standIn, method, { value: promise[method].bind(promise) });
+  return standIn;
+}

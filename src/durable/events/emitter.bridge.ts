@@ -1,0 +1,74 @@
+import { EventEmitter2 } from '@nestjs/event-emitter';
+import { ignore } from '../../common/async/index.js';
+import { modulesWith } from '../../common/lifecycle/index.js';
+import type { DurableHandler } from '../durable-handler.js';
+import type { HandlerHost } from '../handler-host.js';
+import type { OnEventDeclaration } from './event.decorators.js';
+import { HandlerTopic, type Subscription } from './handler-topic.js';
+import { wrapMethod } from './wrap-method.js';
+
+/** Makes each emit store a message for the `@DurableOnEvent` methods that match it. */
+export function connect(handlers: readonly DurableHandler<OnEventDeclaration>[], host: HandlerHost): void {
+  const subscriptions = HandlerTopic.subscriptionsOf(handlers, host);
+  const emitters = modulesWith(host.modules, EventEmitter2).map(
+    (module) => module.getProviderByKey<EventEmitter2 | undefined>(EventEmitter2).instance,
+  );
+  // A test may have replaced the emitter with a mock.
+  for (const emitter of new Set(emitters))
+    if (emitter instanceof EventEmitter2) new EmitterBridge(emitter, subscriptions).attach();
+}
+
+/** It subscribes like any listener, so the emitter's wildcards and delimiter apply. */
+class EmitterBridge {
+  /** The writes of the `emitAsync` that is on the stack. */
+  private writes: Promise<void>[] | undefined;
+
+  constructor(
+    private readonly emitter: EventEmitter2,
+    private readonly subscriptions: readonly Subscription<OnEventDeclaration>[],
+  ) {}
+
+  attach(): void {
+    this.subscribe();
+    this.surviveShutdownHook();
+    this.guardEmitAsync();
+  }
+
+  private subscribe(): void {
+    for (const { declaration, topic } of this.subscriptions)
+      this.emitter.on(declaration.event as string, (...args: unknown[]) => {
+        const write = topic.store(this.currentEvent(), args, declaration);
+        this.writes?.push(write);
+        return write;
+      });
+  }
+
+  private currentEvent(): string {
+    const { event, delimiter } = this.emitter as unknown as { event: unknown; delimiter: string };
+    return Array.isArray(event) ? event.map(String).join(delimiter) : String(event);
+  }
+
+  /** Nest removes all listeners in its own shutdown hook, after which other hooks may still emit. */
+  private surviveShutdownHook(): void {
+    wrapMethod(this.emitter, 'removeAllListeners', (remove, event) => {
+      const result = remove();
+      if (event === undefined) this.subscribe();
+      return result;
+    });
+  }
+
+  /** Many publishers do not await `emitAsync`. A failed write, which is logged, must not end their process. */
+  private guardEmitAsync(): void {
+    wrapMethod<Promise<unknown>>(this.emitter, 'emitAsync', (emitAsync) => {
+      const outer = this.writes;
+      const writes: Promise<void>[] = (this.writes = []);
+      try {
+        const results = emitAsync();
+        for (const write of writes) write.catch(() => results.catch(ignore));
+        return results;
+      } finally {
+        this.writes = outer;
+      }
+    });
+  }
+}

@@ -1,0 +1,132 @@
+import { Logger } from '@nestjs/common';
+import { SafeLogger } from '../../common/telemetry/index.js';
+import { Reject } from '../../consumer/index.js';
+import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import { LOCAL_SETTINGS, type LocalSettings } from '../../local/index.js';
+import { ProduceIndeterminateError, Producer, ProduceRefusedError } from '../../producer/index.js';
+import type { DurableHandler } from '../durable-handler.js';
+import type { HandlerHost } from '../handler-host.js';
+import {
+  classNameOf,
+  PayloadClasses,
+  type PayloadRules,
+  readPayload,
+  tooLarge,
+  writePayload,
+} from '../payload/index.js';
+import type { EventDeclaration } from './event.decorators.js';
+
+/** The content of a message in a handler's topic. */
+interface StoredEvent {
+  readonly event: string;
+  /** That of the first argument, for the console. */
+  readonly class: string | undefined;
+  readonly args: readonly unknown[];
+}
+
+/** One decorator of a handler. */
+export interface Subscription<Declaration> {
+  readonly declaration: Declaration;
+  readonly topic: HandlerTopic;
+}
+
+const PAYLOAD_TOO_LARGE = 413;
+/** Limits the memory and the log lines of an application that generates classes. */
+const MAX_WARNINGS = 100;
+
+/** Stores the events of one handler, and calls it with the stored ones. */
+export class HandlerTopic implements PayloadRules {
+  readonly classes: PayloadClasses;
+  readonly maxBytes: number;
+  private readonly logger = new SafeLogger(new Logger('MmmqModule'));
+  private readonly producer: Producer;
+  private readonly settings: LocalSettings;
+  private readonly warned = new Set<string>();
+
+  private constructor(
+    private readonly handler: DurableHandler<EventDeclaration>,
+    private readonly host: HandlerHost,
+  ) {
+    const { provided, method, declarations, label } = handler;
+    const parameters = (Reflect.getMetadata('design:paramtypes', provided.prototype, method) ?? []) as unknown[];
+    this.classes = new PayloadClasses([...parameters, ...declarations.flatMap(({ classes }) => classes)], label);
+    this.producer = host.get(Producer);
+    this.settings = host.get(LOCAL_SETTINGS);
+    this.maxBytes = this.settings.broker.message.maxBytes;
+  }
+
+  /** Also adds the handlers' listeners. */
+  static subscriptionsOf<Declaration extends EventDeclaration>(
+    handlers: readonly DurableHandler<Declaration>[],
+    host: HandlerHost,
+  ): readonly Subscription<Declaration>[] {
+    return handlers.flatMap((handler) => {
+      const topic = new HandlerTopic(handler, host);
+      // A message without a key waits for no other, so this order serves both kinds of handler.
+      host.listen(handler, { order: 'key' }, (content) => handler.call(topic.argumentsIn(content)));
+      return handler.declarations.map((declaration) => ({ declaration, topic }));
+    });
+  }
+
+  /** Never throws. A rejection has been logged and reported, so the caller need not await the result. */
+  store(event: string, args: readonly unknown[], declaration: EventDeclaration): Promise<void> {
+    const write = this.write(event, args, declaration);
+    write.catch((error: Error) => this.report(error));
+    return write;
+  }
+
+  /** Logs each warning once. */
+  warn(warning: string, subject: () => string): void {
+    if (this.warned.has(warning) || this.warned.size >= MAX_WARNINGS) return;
+    this.warned.add(warning);
+    this.logger.warn(`${this.handler.label}: ${subject()} ${warning}. This warning is logged once`);
+  }
+
+  private async write(event: string, args: readonly unknown[], { key }: EventDeclaration): Promise<void> {
+    this.host.pendingWrites += 1;
+    try {
+      const content: StoredEvent = { event, class: classNameOf(args[0]), args: writePayload(args, this) };
+      await this.producer.produce(this.handler.topic, content, { key: key && keyOf(key, args) });
+    } catch (cause) {
+      throw this.failureOf(event, cause);
+    } finally {
+      this.host.pendingWrites -= 1;
+    }
+  }
+
+  private failureOf(event: string, cause: unknown): MmmqError {
+    const outcome = cause instanceof ProduceIndeterminateError ? 'may not be stored' : 'was not stored';
+    const isTooLarge = cause instanceof ProduceRefusedError && cause.status === PAYLOAD_TOO_LARGE;
+    const reason = isTooLarge ? `args ${tooLarge(this.maxBytes)}` : errorMessage(cause);
+    const code = cause instanceof MmmqError ? cause.code : ErrorCode.NOT_STORED;
+    return new MmmqError(code, `the event ${event} ${outcome} for ${this.handler.label}: ${reason}`, { cause });
+  }
+
+  /** It is a failure of the listener, because programs take every other `Failure` for that of a job. */
+  private report(error: Error): void {
+    this.logger.error(error.message, error.stack);
+    const { name: dispatcher, label: listener, topic } = this.handler;
+    const message = { id: undefined, key: undefined, headers: {}, timestamp: undefined, offset: -1 };
+    const trace = { traceparent: undefined, tracestate: undefined };
+    const outcome = { attempt: 0, isLastAttempt: true, isNotStored: true };
+    this.settings.consumer.onListenerError?.(error, { dispatcher, listener, topic, ...message, ...trace, ...outcome });
+  }
+
+  private argumentsIn(content: unknown): unknown[] {
+    const args = (content as Partial<StoredEvent> | null)?.args;
+    if (!Array.isArray(args))
+      throw new Reject('content: must have the array args; emit the event, and do not produce it');
+    return readPayload(args, this.classes);
+  }
+}
+
+function keyOf(key: NonNullable<EventDeclaration['key']>, args: readonly unknown[]): string | undefined {
+  try {
+    // An id such as MongoDB's is an object with its own text.
+    const text = String(key(...args) ?? '');
+    if (text.startsWith('[object ')) throw new TypeError(`it must return a string or a number, but returned ${text}`);
+    return text === '' ? undefined : text;
+  } catch (cause) {
+    throw new MmmqError(ErrorCode.INVALID_VALUE, `the option key has failed: ${errorMessage(cause)}`, { cause });
+  }
+}
