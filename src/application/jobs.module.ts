@@ -1,15 +1,17 @@
 import { type DynamicModule, type FactoryProvider, Inject, Logger, Module } from '@nestjs/common';
+import { ModulesContainer } from '@nestjs/core';
 import type { Job } from 'bullmq';
 import { BrokerQueues } from '../broker/job-queues/index.js';
 import { STORES_JOBS } from '../broker/storage/index.js';
 import type { MmmqConnection, MmmqConnectionOptions } from '../bullmq/index.js';
-import { Unlogged } from '../common/lifecycle/index.js';
+import { Layer, Lifecycle } from '../common/lifecycle/index.js';
 import { distinctModule, missingPackage } from '../common/options/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { CALLER, errorMessage } from '../core/index.js';
 import type { LocalSettings } from '../local/index.js';
 import { MMMQ_CONNECTION } from './connection.token.js';
 import { ErrorReporter } from './error-reporter.js';
+import { JobShutdown } from './job-shutdown.js';
 import type { JobFailure } from './mmmq.options.js';
 import { MMMQ_SETTINGS, type MmmqSettings } from './mmmq.settings.js';
 import { inside, inUserSpelling } from './user-spelling.js';
@@ -19,7 +21,6 @@ export const BULL_DEFAULTS = 'BULLMQ_CONFIG(default)';
 
 const logger = new SafeLogger(new Logger('Jobs'));
 
-@Unlogged()
 @Module({})
 export class MmmqJobsModule {
   constructor(@Inject(BrokerQueues) brokerQueues: BrokerQueues) {
@@ -30,7 +31,7 @@ export class MmmqJobsModule {
 const connection: FactoryProvider<MmmqConnection> = {
   provide: MMMQ_CONNECTION,
   // That provider exists only once the store is accepted. An earlier queue would use a schema before the move.
-  inject: [MMMQ_SETTINGS, ErrorReporter, BrokerQueues],
+  inject: [MMMQ_SETTINGS, ErrorReporter, ModulesContainer, BrokerQueues],
   useFactory: connectionOf,
 };
 
@@ -68,7 +69,11 @@ export function jobsOn(settings: DynamicModule): DynamicModule {
   return distinctModule({ module: MmmqJobsModule, global: true, imports: [settings], providers, exports: providers });
 }
 
-async function connectionOf(settings: MmmqSettings, reporter: ErrorReporter): Promise<MmmqConnection> {
+async function connectionOf(
+  settings: MmmqSettings,
+  reporter: ErrorReporter,
+  modules: ModulesContainer,
+): Promise<MmmqConnection> {
   const { origin, local, jobs: { limits, removeOnComplete, removeOnFail } = {} } = settings;
   const { mmmqConnection } = await loadBullmq(origin);
   const onFailed = (job: Job, error: unknown): void => {
@@ -76,7 +81,13 @@ async function connectionOf(settings: MmmqSettings, reporter: ErrorReporter): Pr
     if (failure.isLastAttempt) logFailedJob(failure, error);
     reporter.report(error, failure);
   };
-  const hooks = { takesNoWork: !local.listen, onFailed };
+  const shutdown = new JobShutdown();
+  const lifecycle = Lifecycle.of(modules);
+  lifecycle.add(Layer.APPLICATION, {
+    stop: async () => warnOfActiveJobs(await shutdown.drain(local.broker.shutdownGraceMs)),
+    close: () => shutdown.close(lifecycle.hasFailed),
+  });
+  const hooks = { takesNoWork: !local.listen, onClient: shutdown.onClient, onFailed };
   const ofCaller = { currentTransaction: local.broker.currentTransaction, [CALLER]: local.caller };
   const options = { ...locationOf(local), ...ofCaller, limits, removeOnComplete, removeOnFail, ...hooks };
   const spell = (option: string): string => (option === 'dir' ? 'store' : inside('jobs')(option));
@@ -100,6 +111,14 @@ function locationOf({ broker: { postgres, storage }, lockWaitMs }: LocalSettings
   const { url, schema, timeoutMs, pollIntervalMs, maxJobConnections } = postgres;
   const { password } = postgres as { readonly password?: () => string | Promise<string> };
   return { postgres: { url, schema, password, timeoutMs, pollIntervalMs, maxConnections: maxJobConnections } };
+}
+
+function warnOfActiveJobs(queues: readonly string[]): void {
+  if (queues.length === 0) return;
+  logger.warn(
+    `jobs of ${queues.join(', ')} are still active, and the shutdown hooks may now close what they use; give their ` +
+      '@Processor a shutdownTimeoutMs, or raise events.shutdownGraceMs',
+  );
 }
 
 /** BullMQ logs nothing, so a job would fail for good unnoticed, unlike a listener. */

@@ -2,7 +2,7 @@ import { type DynamicModule, type FactoryProvider, Inject, Module, Optional } fr
 import { ModuleRef, ModulesContainer } from '@nestjs/core';
 import { operationsOf, operationsSettingsOf } from '../broker/operations/operations.module.js';
 import { OPERATIONS_SETTINGS } from '../broker/settings/index.js';
-import { BeforeInstances, Unlogged } from '../common/lifecycle/index.js';
+import { BeforeInstances } from '../common/lifecycle/index.js';
 import {
   distinctModule,
   importedWithoutOptions,
@@ -23,7 +23,6 @@ import { inside, inUserSpelling } from './user-spelling.js';
 
 const CONSOLE_PATH = '/mmmq';
 
-@Unlogged()
 @Module({})
 class MmmqSettingsModule {}
 

@@ -8,7 +8,7 @@ import {
   Optional,
   type Provider,
 } from '@nestjs/common';
-import { ApplicationConfig, ModulesContainer } from '@nestjs/core';
+import { ApplicationConfig, DiscoveryModule, ModulesContainer } from '@nestjs/core';
 import { MAX_IDLE_OPEN_FILES, openFileLimit } from '../common/file-system/index.js';
 import {
   decoratorsOf,
@@ -17,14 +17,14 @@ import {
   mountedController,
   type RouteDecoratorOptions,
 } from '../common/http/index.js';
-import { BeforeInstances, FailedStartModule, Unlogged } from '../common/lifecycle/index.js';
-import { distinctModule, isObject, providerFromFactory } from '../common/options/index.js';
+import { inLifecycle, Layer, Lifecycle } from '../common/lifecycle/index.js';
+import { distinctModule, isObject, providerFromFactory, runStartupChecks } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
 import { settingsError } from '../core/index.js';
-import { DelayModule } from './delay/index.js';
-import { DispatcherCoreModule, DispatcherRegistry } from './dispatcher/index.js';
+import { DelayService } from './delay/index.js';
+import { DISPATCHER_PROVIDERS, DispatcherRegistry } from './dispatcher/index.js';
 import { warnOfIdleListeners } from './idle-listeners.warning.js';
-import { ManagementModule } from './management/index.js';
+import { MANAGEMENT_SERVICES } from './management/index.js';
 import {
   messagesControllerAt,
   OpenFilesCheck,
@@ -33,12 +33,12 @@ import {
   PublishService,
   RouteCollisionCheck,
 } from './publish/index.js';
-import { BrokerQueuesModule } from './job-queues/index.js';
+import { BrokerQueues } from './job-queues/index.js';
 import { type QueueRoutes, queueRoutesAt, queuesPathOf } from './queue-routes/index.js';
-import { SchedulesModule } from './schedules/index.js';
+import { SchedulesService } from './schedules/index.js';
 import { BROKER_SETTINGS, type BrokerOptions, type BrokerSettings, brokerSettings } from './settings/index.js';
 import { IS_GUEST, MAX_FILES_IN_USE, StorageModule } from './storage/index.js';
-import { TopicQueueModule } from './topic-queue/index.js';
+import { TopicQueueModule, TopicQueueService } from './topic-queue/index.js';
 import { ProducerDefaults, TransactionalPublisher } from './transactions/index.js';
 
 /** Options of the broker's routes. */
@@ -63,7 +63,6 @@ export interface BrokerModuleAsyncOptions
     Pick<ModuleMetadata, 'imports'>,
     Pick<FactoryProvider<BrokerOptions>, 'inject' | 'useFactory'> {}
 
-@Unlogged()
 @Module({})
 class BrokerSettingsModule {}
 
@@ -73,8 +72,7 @@ class BrokerSettingsModule {}
  * Import it once, in the root module. Its exports ({@link TopicQueueService}, {@link DispatcherRegistry}) are global. A
  * second import would be a second broker, which cannot start on the same data directory.
  */
-@BeforeInstances(warnOfIdleListeners)
-@Module({ imports: [FailedStartModule] })
+@Module({})
 export class BrokerModule implements OnModuleInit {
   /**
    * Fails startup if the class is imported without `forRoot`, because it would silently do nothing.
@@ -137,6 +135,15 @@ function withoutLocalOptions(options: BrokerOptions): BrokerOptions {
   if (!isObject(options as unknown) || !Object.keys(options).some((key) => LOCAL_OPTIONS.has(key))) return options;
   return Object.fromEntries(Object.entries(options).filter(([key]) => !LOCAL_OPTIONS.has(key)));
 }
+
+const startupChecks: FactoryProvider = {
+  provide: Symbol('mmmq.startup-checks'),
+  inject: [ModulesContainer],
+  useFactory: (modules: ModulesContainer) => {
+    warnOfIdleListeners(modules);
+    Lifecycle.of(modules).add(Layer.CHECKS, { open: () => runStartupChecks(modules) });
+  },
+};
 
 const openFilesCheck: FactoryProvider<OpenFilesCheck> = {
   provide: OpenFilesCheck,
@@ -216,29 +223,43 @@ export function brokerOn(
 ): DynamicModule {
   const storage = StorageModule.register(settings);
   const topicQueues = TopicQueueModule.register(storage, settings);
-  const queues = BrokerQueuesModule.register([settings, storage]);
-  const dispatchers = DispatcherCoreModule.register(topicQueues);
-  const delays = DelayModule.register([settings, storage, topicQueues]);
-  const management = ManagementModule.register([settings, storage, topicQueues, delays, dispatchers]);
-  const schedules = SchedulesModule.register([settings, storage, topicQueues]);
-  const modules = [settings, storage, topicQueues, queues, delays, dispatchers, management, schedules];
+  const modules = [settings, storage, topicQueues];
+  const services = [
+    BrokerQueues,
+    DelayService,
+    ...DISPATCHER_PROVIDERS,
+    ...MANAGEMENT_SERVICES,
+    SchedulesService,
+    PublishBodyReader,
+    PublishService,
+    ProducerDefaults,
+    TransactionalPublisher,
+  ];
   return {
     module: BrokerModule,
     global: true,
-    imports: path === undefined ? modules : [...modules, HttpMountModule],
+    imports: [DiscoveryModule, ...modules, ...(path === undefined ? [] : [HttpMountModule])],
     controllers: [
       ...(path === undefined ? [] : [messagesControllerAt(path, decorators)]),
       ...queueRoutes.controllers.map((controller) => mountedController(controller, { decorators })),
     ],
     providers: [
-      PublishBodyReader,
-      PublishService,
+      ...services,
       ...(path === undefined ? [] : routeProviders(path)),
       ...queueRoutes.providers,
       openFilesCheck,
-      ProducerDefaults,
-      TransactionalPublisher,
+      startupChecks,
+      inLifecycle(Layer.STORE, [TopicQueueService]),
+      inLifecycle(Layer.BROKER, [
+        BrokerModule,
+        BrokerQueues,
+        DelayService,
+        DispatcherRegistry,
+        ...MANAGEMENT_SERVICES,
+        SchedulesService,
+        TransactionalPublisher,
+      ]),
     ],
-    exports: [...modules, PublishBodyReader, PublishService, ProducerDefaults, TransactionalPublisher],
+    exports: [...modules, ...services],
   };
 }

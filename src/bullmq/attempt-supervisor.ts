@@ -51,6 +51,7 @@ export class AttemptSupervisor {
   readonly #worker: SupervisedWorker;
   readonly #process: Process;
   readonly #jobTimeoutMs: SupervisionOptions['jobTimeoutMs'];
+  readonly #shutdownTimeoutMs: number | undefined;
   /** In the order in which they started. */
   readonly #running = new Set<RunningAttempt>();
   readonly #abandonedTokens = new Set<string>();
@@ -78,13 +79,11 @@ export class AttemptSupervisor {
     if (typeof worker?.callProcessJob !== 'function') throw noProcessorMethod(feature);
     this.#worker = worker;
     this.#jobTimeoutMs = jobTimeoutMs;
+    this.#shutdownTimeoutMs = shutdownTimeoutMs;
     this.#process = worker.callProcessJob.bind(worker);
     worker.callProcessJob = (job, token, signal) =>
       this.#isPastDeadline ? returnToQueue(job, token) : this.#run(job, token, signal);
-    if (shutdownTimeoutMs !== undefined)
-      worker.once('closing', () => {
-        this.#shutdownTimer = setTimeout(() => this.#returnAll(shutdownTimeoutMs), shutdownTimeoutMs);
-      });
+    worker.once('closing', () => this.startShutdownDeadline());
     worker.once('closed', () => {
       clearTimeout(this.#shutdownTimer);
       // `close(true)` leaves jobs running, and their timeouts must not keep the process alive.
@@ -98,6 +97,13 @@ export class AttemptSupervisor {
    */
   isAbandoned(token: string): boolean {
     return this.#abandonedTokens.has(token);
+  }
+
+  /** @returns the worker's `shutdownTimeoutMs`, which runs from the first call */
+  startShutdownDeadline(): number | undefined {
+    const timeoutMs = this.#shutdownTimeoutMs;
+    if (timeoutMs !== undefined) this.#shutdownTimer ??= setTimeout(() => this.#returnAll(timeoutMs), timeoutMs);
+    return timeoutMs;
   }
 
   abort(jobId: string, reason: string): void {

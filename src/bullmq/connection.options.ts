@@ -1,4 +1,4 @@
-import type { Job, KeepJobs } from 'bullmq';
+import type { Job, KeepJobs, QueueBase, Worker } from 'bullmq';
 import { directoryProblem, guaranteeSingleProcess, realPathOf } from '../common/file-system/index.js';
 import { type IntegerRule, isObject, OptionRules } from '../common/options/index.js';
 import type { CurrentTransaction } from '../common/postgres/index.js';
@@ -43,6 +43,11 @@ export interface CommonConnectionOptions {
    * @internal
    */
   readonly onFailed?: ((job: Job, error: unknown) => void) | undefined;
+  /**
+   * Called for each object of BullMQ that is created on this connection.
+   * @internal
+   */
+  readonly onClient?: ((client: ConnectionClient) => void) | undefined;
 }
 
 /** Jobs in a data directory. Several processes of one machine may name the same one. */
@@ -148,7 +153,7 @@ const REDIS_TUNING = `autoPipeliningIgnoredCommands autoResendUnfulfilledCommand
   commandTimeout connectionName connectTimeout disableClientInfo disconnectTimeout enableAutoPipelining
   enableOfflineQueue enableReadyCheck family keepAlive lazyConnect maxLoadingRetryTime maxRetriesPerRequest noDelay
   reconnectOnError retryStrategy showFriendlyErrorStack skipVersionCheck socketTimeout`.split(/\s+/);
-const IGNORED = [MARK, 'takesNoWork', 'onFailed', REDIS_CONNECTOR, ...REDIS_TUNING];
+const IGNORED = [MARK, 'takesNoWork', 'onFailed', 'onClient', REDIS_CONNECTOR, ...REDIS_TUNING];
 const LOCK_WAIT: IntegerRule = { min: 0, max: 3_600_000, byDefault: 15_000 };
 /** A broker keeps the receipt of a call for ten minutes. */
 const RETRY_FOR: IntegerRule = { min: 0, max: 300_000, byDefault: 30_000 };
@@ -286,4 +291,15 @@ function postgresOf({ postgres }: PostgresConnection, rules: OptionRules): Locat
   const pollIntervalMs = rules.integer('postgres.pollIntervalMs', postgres.pollIntervalMs, POLL_INTERVAL);
   const maxConnections = rules.integer('postgres.maxConnections', postgres.maxConnections, POSTGRES_CONNECTIONS);
   return { postgres: { url, schema, password, timeoutMs, pollIntervalMs, maxConnections } };
+}
+
+/**
+ * An object of BullMQ, whose constructor is still running.
+ * @internal
+ */
+export interface ConnectionClient {
+  readonly owner: Worker | QueueBase;
+  readonly isWorker: boolean;
+  readonly session: { once(event: 'close', listener: () => void): unknown };
+  readonly supervisor: { startShutdownDeadline(): number | undefined } | undefined;
 }

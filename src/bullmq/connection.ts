@@ -65,6 +65,8 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   if (isWorker && 'postgres' in location && this !== undefined) backend.fillSlotsOf(this as bullmq.Worker);
   if (isWorker && owner.allowRemoteCancel === true) backend.watchCancellations(this as bullmq.Worker);
   if (isWorker && this !== undefined) prepareWorker(this as bullmq.Worker, options.connection);
+  if (this !== undefined)
+    options.connection.onClient?.({ owner: this as bullmq.QueueBase, isWorker, session, supervisor });
   return backend;
 };
 

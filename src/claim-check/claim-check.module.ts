@@ -10,7 +10,7 @@ import {
   type OnModuleDestroy,
 } from '@nestjs/common';
 import { Loop, unreferencedClock } from '../common/async/index.js';
-import { FailedStartModule } from '../common/lifecycle/index.js';
+import { inLifecycle, Layer } from '../common/lifecycle/index.js';
 import { ASYNC_OPTION_NAMES, importedWithoutOptions, OptionRules } from '../common/options/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { ContractCatalogue } from '../contracts/index.js';
@@ -41,7 +41,7 @@ const FIRST_SWEEP_MS = 60_000;
  * Provides `ClaimCheck` and `ClaimCheckHealthIndicator` globally, and sweeps the store. Import it once, in the root
  * module. Startup makes no request, so an application also starts during an outage.
  */
-@Module({ imports: [FailedStartModule] })
+@Module({ providers: [inLifecycle(Layer.PUBLISHERS, [ClaimCheckModule], ['onModuleDestroy'])] })
 export class ClaimCheckModule extends ConfigurableModuleClass implements OnApplicationBootstrap, OnModuleDestroy {
   private sweeps: Loop | undefined;
 

@@ -1,7 +1,6 @@
 import { type DynamicModule, type FactoryProvider, Inject, Module, Optional, type Provider } from '@nestjs/common';
 import { DiscoveryModule } from '@nestjs/core';
 import { HttpMount, HttpMountModule, mountedController } from '../common/http/index.js';
-import { FailedStartModule } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions, providerFromFactory } from '../common/options/index.js';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
 import {
@@ -18,7 +17,7 @@ import {
 import { DeliveriesController } from './deliveries.controller.js';
 import { DeliveryBodyReader } from './delivery-body.reader.js';
 import { LISTENER_PROVIDERS, ListenerExplorer } from './listener.explorer.js';
-import { FarthestShutdownModule, NearestShutdownModule } from './shutdown.modules.js';
+import { stoppingReceivers } from './shutdown.modules.js';
 
 /** Options of `ConsumerModule.forRoot`. */
 export interface ConsumerModuleOptions extends ConsumerRouteOptions, ConsumerOptions {}
@@ -34,7 +33,7 @@ export interface ConsumerModuleAsyncOptions
  * Receives deliveries on `POST /messages` and `POST /messages/batch` and passes them to the `@MessageListener` methods
  * of all providers and controllers. Import it once, in the root module.
  */
-@Module({ imports: [FailedStartModule] })
+@Module({})
 export class ConsumerModule {
   /**
    * Throws if the class is imported without `forRoot`, because it would silently have no routes.
@@ -81,8 +80,8 @@ export function consumerWithoutRoutes(
   const settings = providerFromFactory(CONSUMER_SETTINGS, factory, (options) => consumerSettings(options, origin));
   return distinctModule({
     module: ConsumerModule,
-    imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
-    providers: [settings, ...LISTENER_PROVIDERS, endpoint],
+    imports: [DiscoveryModule, ...imports],
+    providers: [settings, ...LISTENER_PROVIDERS, stoppingReceivers, endpoint],
     exports: [ConsumerEndpoint],
   });
 }
@@ -95,9 +94,9 @@ function consumerOf({ path, guards, decorators, imports }: RouteSettings, settin
   };
   return distinctModule({
     module: ConsumerModule,
-    imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, HttpMountModule, ...imports],
+    imports: [DiscoveryModule, HttpMountModule, ...imports],
     controllers: [mountedController(DeliveriesController, { name: 'ConsumerController', path, guards, decorators })],
-    providers: [settings, DeliveryBodyReader, routeClaim, ...LISTENER_PROVIDERS, endpoint],
+    providers: [settings, DeliveryBodyReader, routeClaim, ...LISTENER_PROVIDERS, stoppingReceivers, endpoint],
     exports: [ConsumerEndpoint],
   });
 }

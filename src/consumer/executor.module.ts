@@ -6,7 +6,6 @@ import {
   type OnModuleInit,
 } from '@nestjs/common';
 import { DiscoveryModule } from '@nestjs/core';
-import { Unlogged } from '../common/lifecycle/index.js';
 import { distinctModule, providerFromFactory } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
 import {
@@ -17,9 +16,8 @@ import {
 } from './consumer.options.js';
 import { LISTENER_PROVIDERS, ListenerExplorer } from './listener.explorer.js';
 import { MessageExecutor } from './message.executor.js';
-import { FarthestShutdownModule, NearestShutdownModule } from './shutdown.modules.js';
+import { stoppingReceivers } from './shutdown.modules.js';
 
-@Unlogged()
 @Module({})
 class ExecutorModule implements OnModuleInit {
   onModuleInit(): Promise<void> {
@@ -45,8 +43,8 @@ export function executorModule(
   };
   return distinctModule({
     module: ExecutorModule,
-    imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
-    providers: [settings, ...LISTENER_PROVIDERS, executor],
+    imports: [DiscoveryModule, ...imports],
+    providers: [settings, ...LISTENER_PROVIDERS, stoppingReceivers, executor],
     exports: [MessageExecutor],
   });
 }

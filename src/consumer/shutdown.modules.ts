@@ -1,47 +1,36 @@
-import { Inject, Module, type OnModuleDestroy } from '@nestjs/common';
+import { type FactoryProvider, Module, type OnModuleDestroy } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
-import { FailedStartModule, Unlogged } from '../common/lifecycle/index.js';
+import { Layer, Lifecycle, providersOf } from '../common/lifecycle/index.js';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
 
 /** Injection token for a function that stops a receiver which is not a provider of `ConsumerEndpoint`. */
 export const STOP_FIRST = Symbol('mmmq.consumer.stop-first');
 
 /**
- * Stops the consumer before any other module is destroyed, so that no listener finds its dependencies closed. Nest has
- * no hook for the start of a shutdown. It destroys modules in the order of their distance from the root module, and
- * the direction depends on its version. One of these modules therefore sits at each end of that order.
+ * Stops all receivers before any shutdown hook, so that no listener finds its dependencies closed.
+ * @internal
  */
-abstract class ShutdownModule implements OnModuleDestroy {
-  constructor(
-    private readonly modules: ModulesContainer,
-    distance: number,
-  ) {
-    for (const module of modules.values()) if (module.metatype === new.target) module.distance = distance;
-  }
+export const stoppingReceivers: FactoryProvider = {
+  provide: Symbol('mmmq.consumer.stopping'),
+  inject: [ModulesContainer],
+  useFactory: (modules: ModulesContainer) =>
+    Lifecycle.of(modules).add(Layer.APPLICATION, { stop: () => stopReceivers(modules) }),
+};
 
-  async onModuleDestroy(): Promise<void> {
-    const endpoints = [...this.modules.values()]
-      .map((module): unknown => module.providers.get(ConsumerEndpoint)?.instance)
-      .filter((endpoint) => endpoint instanceof ConsumerEndpoint);
-    const stops = [...this.modules.values()]
-      .map((module): unknown => module.providers.get(STOP_FIRST)?.instance)
-      .filter((stop) => typeof stop === 'function');
-    await Promise.all([...endpoints.map((endpoint) => endpoint.onModuleDestroy()), ...stops.map((stop) => stop())]);
-  }
+async function stopReceivers(modules: ModulesContainer): Promise<void> {
+  const stops = providersOf(modules).map(async ({ token, instance }) => {
+    if (token === ConsumerEndpoint && instance instanceof ConsumerEndpoint) await instance.onModuleDestroy();
+    if (token === STOP_FIRST && typeof instance === 'function') await instance();
+  });
+  await Promise.all(stops);
 }
 
-@Unlogged()
-@Module({ imports: [FailedStartModule] })
-export class NearestShutdownModule extends ShutdownModule {
-  constructor(@Inject(ModulesContainer) modules: ModulesContainer) {
-    super(modules, Number.NEGATIVE_INFINITY);
-  }
+/** Calls each {@link STOP_FIRST} before any shutdown hook. Every module that calls listeners does that too. */
+@Module({ providers: [stoppingReceivers] })
+export class NearestShutdownModule implements OnModuleDestroy {
+  /** The receivers have stopped by now. */
+  async onModuleDestroy(): Promise<void> {}
 }
 
-@Unlogged()
-@Module({ imports: [FailedStartModule] })
-export class FarthestShutdownModule extends ShutdownModule {
-  constructor(@Inject(ModulesContainer) modules: ModulesContainer) {
-    super(modules, Number.POSITIVE_INFINITY);
-  }
-}
+/** The same as {@link NearestShutdownModule}. One of them is enough. */
+export class FarthestShutdownModule extends NearestShutdownModule {}

@@ -8,8 +8,7 @@ import {
   type OnApplicationShutdown,
   type Provider,
 } from '@nestjs/common';
-import { beginShutdown, endShutdown } from '../common/async/index.js';
-import { FailedStartModule } from '../common/lifecycle/index.js';
+import { inLifecycle, Layer } from '../common/lifecycle/index.js';
 import { distinctModule, OptionRules, providerFromFactory } from '../common/options/index.js';
 import { InvalidValueError, settingsError } from '../core/index.js';
 import { getDiskQueueToken } from './disk-queue.decorators.js';
@@ -30,7 +29,7 @@ export interface DiskQueueModuleAsyncOptions
  * Opens disk queues before the application starts and provides each globally under its name. Closes them in the last
  * shutdown phase, when no request is in flight. Can be imported several times with different queues.
  */
-@Module({ imports: [FailedStartModule] })
+@Module({ providers: [inLifecycle(Layer.PUBLISHERS, [DiskQueueModule])] })
 export class DiskQueueModule implements OnApplicationShutdown {
   /**
    * Throws if the class is imported without `forRoot`, because it would silently provide no queues.
@@ -61,17 +60,8 @@ export class DiskQueueModule implements OnApplicationShutdown {
     return moduleOf(options.names, group, options.imports);
   }
 
-  /** @internal */
-  onModuleDestroy(): void {
-    beginShutdown(this);
-  }
-
   async onApplicationShutdown(): Promise<void> {
-    try {
-      await this.group?.close();
-    } finally {
-      endShutdown(this);
-    }
+    await this.group?.close();
   }
 }
 

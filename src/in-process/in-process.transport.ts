@@ -17,10 +17,14 @@ export class InProcessTransport implements ProducerTransport {
   /** The application's own producer needs no token. */
   private readonly principal = new Principal('anonymous', ['publish:**']);
 
-  /** @param whilePublishing tracks each publish until it has a response */
+  /**
+   * @param whilePublishing tracks each publish until it has a response
+   * @param opening opens the store, unless startup has done that
+   */
   constructor(
     private readonly publishes: PublishService,
     private readonly whilePublishing: <T>(publish: Promise<T>) => Promise<T> = (publish) => publish,
+    private readonly opening?: () => Promise<void> | undefined,
   ) {}
 
   /** Saves the producer an `AbortSignal` per request. A getter, so that a wrapper that spreads this object lacks it. */
@@ -31,19 +35,25 @@ export class InProcessTransport implements ProducerTransport {
   send({ path, headers, body, signal }: WithWaitSignal<TransportRequest>): Promise<TransportAnswer> {
     if (signal.aborted) return Promise.reject(new TransportError('aborted', false));
     const request = { headers, rawHeaders: [] };
-    const answer =
+    const publish = (): Promise<HttpAnswer> =>
       path === '/messages/batch'
         ? this.publishes.publishBatch(request, body, this.principal)
         : this.publishes.publish(request, body, this.principal);
-    return this.whilePublishing(answer.then(transportAnswerOf));
+    return this.answer(publish);
   }
 
   cancel({ path, signal }: WithWaitSignal<CancelRequest>): Promise<TransportAnswer> {
     if (signal.aborted) return Promise.reject(new TransportError('aborted', false));
-    return this.whilePublishing(this.publishes.cancel(path, this.principal).then(transportAnswerOf));
+    return this.answer(() => this.publishes.cancel(path, this.principal));
   }
 
   async close(): Promise<void> {}
+
+  /** If the store cannot open, the broker refuses the call, and startup fails with the cause. */
+  private answer(call: () => Promise<HttpAnswer>): Promise<TransportAnswer> {
+    const answer = this.opening?.()?.then(call, call) ?? call();
+    return this.whilePublishing(answer.then(transportAnswerOf));
+  }
 }
 
 function transportAnswerOf({ status, headers, body }: HttpAnswer): TransportAnswer {

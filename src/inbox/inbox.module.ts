@@ -11,9 +11,9 @@ import {
 } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
 import { HOLD_STORE, REPLAY_SOURCE } from '../common/inbound/index.js';
-import { FailedStartModule } from '../common/lifecycle/index.js';
+import { inLifecycle, Layer } from '../common/lifecycle/index.js';
 import { ASYNC_OPTION_NAMES, importedWithoutOptions, OptionRules } from '../common/options/index.js';
-import { INBOX, MessageExecutor, STOP_FIRST } from '../consumer/index.js';
+import { INBOX, MessageExecutor } from '../consumer/index.js';
 import { InboxHealthIndicator } from './inbox.health-indicator.js';
 import { type InboxOptions, inboxSettings } from './inbox.options.js';
 import { InboxRuntime } from './inbox.runtime.js';
@@ -32,7 +32,7 @@ const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN: OPTIONS } = new Configura
  * Serves the listeners that have the option `inbox`, for every transport. For a Kafka consumer it also stores holds and
  * runs replays. Import it once, in the root module.
  */
-@Module({ imports: [FailedStartModule] })
+@Module({ providers: [inLifecycle(Layer.APPLICATION, [InboxModule], ['onModuleDestroy'])] })
 export class InboxModule extends ConfigurableModuleClass implements OnApplicationBootstrap, OnModuleDestroy {
   /** @internal */
   constructor(
@@ -59,6 +59,7 @@ export class InboxModule extends ConfigurableModuleClass implements OnApplicatio
     await this.runtime?.start(this.kafkaConsumer());
   }
 
+  /** Purges and replays end before any module closes the pool that they use. */
   async onModuleDestroy(): Promise<void> {
     await this.runtime?.stop();
   }
@@ -95,8 +96,6 @@ function withInbox({ providers = [], ...definition }: DynamicModule): DynamicMod
       part(INBOX, ({ inbox }) => inbox),
       part(HOLD_STORE, ({ database }) => new PostgresHoldStore(database)),
       part(InboxHealthIndicator, ({ database }) => new InboxHealthIndicator(database)),
-      // Purges and replays end before any module closes the pool that they use.
-      part(STOP_FIRST, (runtime) => () => runtime.stop()),
     ],
     exports: [INBOX, HOLD_STORE, InboxHealthIndicator],
   };

@@ -9,7 +9,6 @@ import {
 } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { HOLD_STORE, REPLAY_SOURCE, type HoldStore } from '../common/inbound/index.js';
-import { FailedStartModule, Unlogged } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions } from '../common/options/index.js';
 import { executorModule, MessageExecutor, STOP_FIRST } from '../consumer/index.js';
 import { ContractCatalogue, EventEncoder } from '../contracts/index.js';
@@ -29,7 +28,6 @@ const OPTIONS = Symbol('mmmq.kafka-consumer.options');
 const SETTINGS = Symbol('mmmq.kafka-consumer.settings');
 const STARTER = Symbol('mmmq.kafka-consumer.starter');
 
-@Unlogged()
 @Module({})
 class KafkaConsumerOptionsModule {}
 
@@ -44,7 +42,7 @@ class KafkaConsumerOptionsModule {}
  *
  * It exports {@link KafkaConsumer} and {@link KafkaConsumerHealthIndicator}. It does not need `ConsumerModule`.
  */
-@Module({ imports: [FailedStartModule] })
+@Module({})
 export class KafkaConsumerModule {
   /** @internal */
   constructor(@Optional() @Inject(OPTIONS) options: KafkaConsumerOptions | undefined) {

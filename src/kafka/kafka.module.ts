@@ -10,7 +10,7 @@ import {
   type LoggerService,
   type OnApplicationShutdown,
 } from '@nestjs/common';
-import { FailedStartModule } from '../common/lifecycle/index.js';
+import { inLifecycle, Layer } from '../common/lifecycle/index.js';
 import { importedWithoutOptions, OptionRules } from '../common/options/index.js';
 import { SafeLogger, type MetricsRegistry } from '../common/telemetry/index.js';
 import { ContractCatalogue, EventEncoder } from '../contracts/index.js';
@@ -60,7 +60,7 @@ const SAFETY_MARGIN_MS = 1000;
  * With `activation: 'DISABLED'` it opens no connection, starts no timer and reads no secret. The publisher is then
  * undefined, and a best-effort publish fails immediately.
  */
-@Module({ imports: [FailedStartModule] })
+@Module({ providers: [inLifecycle(Layer.BROKER, [KafkaModule])] })
 export class KafkaModule extends ConfigurableModuleClass implements OnApplicationShutdown {
   constructor(
     @Optional() @Inject(OPTIONS) options: KafkaModuleOptions | undefined,

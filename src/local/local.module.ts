@@ -7,24 +7,23 @@ import {
   Optional,
   type Provider,
 } from '@nestjs/common';
-import { ModuleRef } from '@nestjs/core';
+import { ModuleRef, ModulesContainer } from '@nestjs/core';
 import { brokerOn } from '../broker/broker.module.js';
 import { DispatcherDirectory, DispatcherGroup, NodeReports } from '../broker/dispatcher/index.js';
 import { publishPathOf, PublishService } from '../broker/publish/index.js';
 import { BROKER_SETTINGS } from '../broker/settings/index.js';
 import { IS_GUEST, LOCK_WAIT_MS, SHARES_DIRECTORY } from '../broker/storage/index.js';
-import { TopicQueueService } from '../broker/topic-queue/index.js';
+import { TopicQueueService, TopicQueueServiceState } from '../broker/topic-queue/index.js';
 import { ProducerDefaults, TransactionalPublisher } from '../broker/transactions/index.js';
-import { systemClock } from '../common/async/index.js';
+import { inBackground, keptAlive, systemClock } from '../common/async/index.js';
 import { decoratorsOf, type RouteDecoratorOptions } from '../common/http/index.js';
-import { Unlogged } from '../common/lifecycle/index.js';
+import { Layer, Lifecycle } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions, OptionRules, providerFromFactory } from '../common/options/index.js';
 import { BROADCASTS, ConsumerEndpoint, consumerWithoutRoutes } from '../consumer/index.js';
 import { ENGINE, type Engine } from '../core/index.js';
 import { Broadcasts, InProcessTransport } from '../in-process/index.js';
 import { ProducerModule, type ProducerOptions } from '../producer/index.js';
 import { localDispatchers } from './local-dispatchers.js';
-import { LocalLifecycleModule } from './local-lifecycle.module.js';
 import { LocalConsumerClient } from './local.consumer-client.js';
 import { LOCAL_SETTINGS, type LocalOptions, type LocalSettings, localSettings } from './local.options.js';
 import { producerCaller } from './producer-caller.js';
@@ -53,7 +52,6 @@ const BATCH = { maxMessages: 1000, maxBytes: 1024 * 1024 };
  */
 const MAX_REQUESTS_ON_POSTGRES = 1024;
 
-@Unlogged()
 @Module({})
 class LocalSettingsModule {}
 
@@ -115,13 +113,41 @@ const dispatchers: FactoryProvider<DispatcherGroup> = {
 
 const broadcasts: FactoryProvider<Broadcasts> = {
   provide: BROADCASTS,
-  inject: [ENGINE, ConsumerEndpoint, LOCAL_SETTINGS, TopicQueueService],
-  useFactory: (engine: Engine, endpoint: ConsumerEndpoint, settings: LocalSettings, topicQueues: TopicQueueService) => {
-    const readers = new Broadcasts([engine], endpoint, settings.delivery.timeoutMs);
-    topicQueues.afterOpen = () => readers.open();
-    return readers;
-  },
+  inject: [ENGINE, ConsumerEndpoint, LOCAL_SETTINGS],
+  useFactory: (engine: Engine, endpoint: ConsumerEndpoint, settings: LocalSettings) =>
+    new Broadcasts([engine], endpoint, settings.delivery.timeoutMs),
 };
+
+const listening: FactoryProvider = {
+  provide: Symbol('mmmq.local.listening'),
+  inject: [ModulesContainer, LocalConsumerClient, BROADCASTS, ENGINE, ConsumerEndpoint],
+  useFactory: listenWhileRunning,
+};
+
+function listenWhileRunning(
+  modules: ModulesContainer,
+  deliveries: LocalConsumerClient,
+  readers: Broadcasts,
+  engine: Engine,
+  endpoint: ConsumerEndpoint,
+): void {
+  let allowExit: (() => void) | undefined;
+  Lifecycle.of(modules).add(Layer.APPLICATION, {
+    open: () => readers.open(),
+    start: () => {
+      deliveries.start();
+      readers.start();
+      const sharesDirectory = engine.isExclusive === false && engine.isGuest !== true;
+      // A worker that is alone has no socket to wait on, and would exit before its publishers start.
+      if (sharesDirectory && endpoint.patternsByName().size + endpoint.broadcastListeners.length > 0)
+        void keptAlive(new Promise<void>((resolve) => (allowExit = resolve)));
+    },
+    stop: () => {
+      allowExit?.();
+      return deliveries.close();
+    },
+  });
+}
 
 /**
  * @param provider provides {@link LOCAL_SETTINGS}
@@ -171,11 +197,13 @@ export function localOf(
           ProducerDefaults,
           TransactionalPublisher,
           ModuleRef,
+          ModulesContainer,
         ],
         useFactory: producerOptions,
       }),
-      { module: LocalLifecycleModule, imports: [settings, consumer], providers: [client, dispatchers, broadcasts] },
+      consumer,
     ],
+    providers: [client, dispatchers, broadcasts, listening],
   };
 }
 
@@ -188,9 +216,13 @@ function producerOptions(
   transactional: ProducerDefaults,
   publisher: TransactionalPublisher,
   moduleRef: ModuleRef,
+  modules: ModulesContainer,
 ): ProducerOptions {
   // Looked up late, because the listeners may depend on the producer.
   const endpoint = (): ConsumerEndpoint => moduleRef.get(ConsumerEndpoint, { strict: false });
+  const lifecycle = Lifecycle.of(modules);
+  const opening = (): Promise<void> | undefined =>
+    topicQueues.state === TopicQueueServiceState.STARTING ? inBackground(() => lifecycle.openStore()) : undefined;
   const unheard = new UnheardTopics(directory, reports, endpoint);
   const caller = producerCaller(callerOptions ?? {}, broker.currentTransaction, publisher);
   transactional.headers = caller.headers;
@@ -200,7 +232,7 @@ function producerOptions(
   return {
     ...producer,
     broker: BROKER_URL,
-    transport: new InProcessTransport(publishes),
+    transport: new InProcessTransport(publishes, undefined, opening),
     connections: broker.engine === 'postgres' ? MAX_REQUESTS_ON_POSTGRES : undefined,
     clock: topicQueues.clock,
     observer: unheard,

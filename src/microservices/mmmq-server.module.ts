@@ -1,6 +1,6 @@
 import { type DynamicModule, type FactoryProvider, Module, type ModuleMetadata } from '@nestjs/common';
 import { distinctModule } from '../common/options/index.js';
-import { FarthestShutdownModule, NearestShutdownModule, STOP_FIRST } from '../consumer/index.js';
+import { NearestShutdownModule, STOP_FIRST } from '../consumer/index.js';
 import { InvalidValueError } from '../core/index.js';
 import { MmmqServer } from './mmmq.server.js';
 
@@ -24,7 +24,7 @@ export class MmmqServerModule {
   static forRootAsync({ imports = [], inject = [], useFactory }: MmmqServerModuleAsyncOptions): DynamicModule {
     return distinctModule({
       module: MmmqServerModule,
-      imports: [NearestShutdownModule, FarthestShutdownModule, ...imports],
+      imports: [NearestShutdownModule, ...imports],
       providers: [
         { provide: MmmqServer, inject, useFactory },
         { provide: STOP_FIRST, inject: [MmmqServer], useFactory: stopOf },

@@ -15,7 +15,7 @@ import {
 import type { ModulesContainer } from '@nestjs/core';
 import { systemClock } from '../common/async/index.js';
 import { decoratorsOf, mountedController, type RouteDecoratorOptions } from '../common/http/index.js';
-import { BeforeInstances, FailedStartModule, modulesWith } from '../common/lifecycle/index.js';
+import { BeforeInstances, inLifecycle, Layer, modulesWith } from '../common/lifecycle/index.js';
 import { ASYNC_OPTION_NAMES, importedWithoutOptions, isObject, OptionRules } from '../common/options/index.js';
 import { ContractCatalogue, EventEncoder } from '../contracts/index.js';
 import { settingsError } from '../core/index.js';
@@ -44,7 +44,7 @@ const RUNTIME = Symbol('mmmq outbox runtime');
  * `ContractsModule.forRoot`, whose contracts it publishes.
  */
 @BeforeInstances(assertHasContracts)
-@Module({ imports: [FailedStartModule] })
+@Module({ providers: [inLifecycle(Layer.PUBLISHERS, [OutboxModule], ['onApplicationShutdown'])] })
 export class OutboxModule
   extends ConfigurableModuleClass
   implements OnApplicationBootstrap, OnModuleDestroy, OnApplicationShutdown

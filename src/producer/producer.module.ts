@@ -7,8 +7,8 @@ import {
   type ModuleMetadata,
   type OnApplicationShutdown,
 } from '@nestjs/common';
-import { afterPredecessor, beginShutdown, endShutdown } from '../common/async/index.js';
-import { FailedStartModule } from '../common/lifecycle/index.js';
+import { afterPredecessor } from '../common/async/index.js';
+import { inLifecycle, Layer } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions, OptionRules, providerFromFactory } from '../common/options/index.js';
 import { isOpenInThisProcess } from '../disk-queue/disk-queue.errors.js';
 import { Producer } from './producer.js';
@@ -32,10 +32,10 @@ export interface ProducerModuleAsyncOptions
 }
 
 /**
- * Provides a `Producer`. It opens before startup and closes in the last shutdown phase, after all requests have
+ * Provides a `Producer`. It opens before startup and closes after the last shutdown hook, when all requests have
  * finished. Each import creates its own producer, so the module can be imported once per broker.
  */
-@Module({ imports: [FailedStartModule] })
+@Module({ providers: [inLifecycle(Layer.PUBLISHERS, [ProducerModule])] })
 export class ProducerModule implements OnApplicationShutdown {
   /**
    * Throws if the class is imported without `forRoot`, because it would silently have no producer.
@@ -65,17 +65,8 @@ export class ProducerModule implements OnApplicationShutdown {
     return moduleOf(provider, global, imports);
   }
 
-  /** @internal */
-  onModuleDestroy(): void {
-    beginShutdown(this);
-  }
-
   async onApplicationShutdown(): Promise<void> {
-    try {
-      await this.producer?.close();
-    } finally {
-      endShutdown(this);
-    }
+    await this.producer?.close();
   }
 }
 

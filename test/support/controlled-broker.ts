@@ -3,7 +3,6 @@ import { Test } from '@nestjs/testing';
 import type { HostLookup } from '../../src/broker/dispatcher/control/allowed-hosts.js';
 import {
   AllowedHosts,
-  DispatcherCoreModule,
   DispatcherModule,
   DispatcherRegistry,
   DispatcherSupervisor,
@@ -14,6 +13,7 @@ import { Secrets, type DispatcherDefinition } from '../../src/broker/settings/in
 import { TopicQueueModule, TopicQueueService } from '../../src/broker/topic-queue/index.js';
 import { ENGINE, type Engine } from '../../src/core/index.js';
 import { messageOf } from '../../src/message/index.js';
+import { dispatcherCore } from './dispatcher-core.js';
 import { settingsModule } from './settings-module.js';
 import { until } from './until.js';
 
@@ -52,7 +52,7 @@ export class ControlledBroker {
     const { secrets = {} } = options;
     const references = Object.fromEntries(Object.keys(secrets).map((name) => [name, `env:${name}`]));
     const module = await Test.createTestingModule({
-      imports: [topicQueues, DispatcherCoreModule.register(topicQueues), DispatcherModule.forRoot(dispatchers)],
+      imports: [topicQueues, dispatcherCore(topicQueues), DispatcherModule.forRoot(dispatchers)],
       providers: [DispatchersService, TrimLock],
     })
       .overrideProvider(AllowedHosts)

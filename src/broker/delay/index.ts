@@ -1,3 +1,2 @@
-export { DelayModule } from './delay.module.js';
 export { DelayService } from './delay.service.js';
 export type { DelayReceipt } from './delay-writer.js';

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals
 import { Global, Inject, Injectable, Logger, Module, type DynamicModule, type ModuleMetadata } from '@nestjs/common';
 import { HttpModule } from '@nestjs/axios';
 import { Test, type TestingModule } from '@nestjs/testing';
+import { dispatcherCore } from '../../../test/support/dispatcher-core.js';
 import { MemoryEngine } from '../../../test/support/memory-engine.js';
 import { settingsModule } from '../../../test/support/settings-module.js';
 import { TestConsumer } from '../../../test/support/test-consumer.js';
@@ -18,7 +19,6 @@ import { messageOf } from '../../message/index.js';
 import { TopicQueueModule, TopicQueueService } from '../topic-queue/index.js';
 import { HttpServiceConsumerClient } from './consumer-client/http-service.consumer-client.js';
 import { UndiciConsumerClient } from './consumer-client/index.js';
-import { DispatcherCoreModule } from './dispatcher-core.module.js';
 import { getDispatcherToken, InjectDispatcher } from './dispatcher.decorators.js';
 import { Dispatcher } from './dispatcher.js';
 import { DispatcherModule } from './dispatcher.module.js';
@@ -60,7 +60,7 @@ describe('the dispatchers of an application', () => {
   function broker(): DynamicModule[] {
     const storage = { module: Storage, providers: [{ provide: ENGINE, useValue: engine }], exports: [ENGINE] };
     const topicQueues = TopicQueueModule.register(storage, settingsModule());
-    return [topicQueues, DispatcherCoreModule.register(topicQueues)];
+    return [topicQueues, dispatcherCore(topicQueues)];
   }
 
   async function start(metadata: ModuleMetadata, withBroker = true): Promise<TestingModule> {

@@ -10,7 +10,7 @@ import {
   type Type,
 } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
-import { BeforeInstances, FailedStartModule, modulesWith } from '../../common/lifecycle/index.js';
+import { BeforeInstances, inLifecycle, Layer, modulesWith } from '../../common/lifecycle/index.js';
 import { distinctModule } from '../../common/options/index.js';
 import type { ConsumerClient } from '../../core/index.js';
 import { dispatcherSettings, type DispatcherDefinition } from '../settings/index.js';
@@ -52,7 +52,7 @@ const CONSUMER_CLIENT = Symbol('mmmq.dispatcher.consumer-client');
  * dispatcher names.
  */
 @BeforeInstances(warnIfWithoutBroker)
-@Module({ imports: [FailedStartModule] })
+@Module({})
 export class DispatcherModule implements OnApplicationShutdown {
   constructor(@Optional() @Inject(CONSUMER_CLIENT) private readonly client: ConsumerClient | undefined) {}
 
@@ -126,6 +126,7 @@ function warnIfWithoutBroker(modules: ModulesContainer): void {
 function consumerClientProviders({ consumerClient }: DispatcherModuleOptions): Provider[] {
   if (consumerClient === undefined) return [];
   return [
+    inLifecycle(Layer.PUBLISHERS, [DispatcherModule]),
     typeof consumerClient === 'function'
       ? { provide: CONSUMER_CLIENT, useClass: consumerClient }
       : { provide: CONSUMER_CLIENT, inject: consumerClient.inject ?? [], useFactory: consumerClient.useFactory },

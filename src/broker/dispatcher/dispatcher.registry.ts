@@ -1,6 +1,6 @@
 import { Inject, Injectable, Optional, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
-import { DiscoveryService } from '@nestjs/core';
-import { beginShutdown, endShutdown } from '../../common/async/index.js';
+import { DiscoveryService, ModulesContainer } from '@nestjs/core';
+import { Lifecycle } from '../../common/lifecycle/index.js';
 import {
   DEAD_LETTER_PREFIX,
   deadLetterTopic,
@@ -41,6 +41,7 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
     @Inject(DiscoveryService) private readonly discovery: DiscoveryService,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(DispatcherSupervisor) private readonly supervisor: DispatcherSupervisor,
+    @Inject(ModulesContainer) private readonly modules: ModulesContainer,
     @Optional() @Inject(BROKER_SETTINGS) private readonly settings?: BrokerSettings,
     @Optional() @Inject(BrokerQueues) private readonly brokerQueues?: BrokerQueues,
   ) {}
@@ -70,7 +71,7 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
   }
 
   /**
-   * The topic queue module is imported and therefore initialized first, so the stored topics are known.
+   * The store opens first, so the stored topics are known.
    * @throws {MmmqError} if two dispatcher names are equal ignoring case, or if a dispatcher's dead-letter topic differs
    *   only in case from an existing one
    */
@@ -91,6 +92,7 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
       // A test that advances the clock needs exact delays.
       random: backoffClock === undefined ? Math.random : () => 0,
       shutdownGraceMs: this.shutdownGraceMs,
+      drained: () => Lifecycle.of(this.modules).drained,
       onAttempt: (dispatcher, seconds) => {
         for (const listener of this.attemptListeners) listener(dispatcher, seconds);
       },
@@ -103,10 +105,7 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
   }
 
   onModuleDestroy(): Promise<void> {
-    if (this.stopped !== undefined) return this.stopped;
-    // The grace period passes before the topic queues learn of the shutdown.
-    beginShutdown(this);
-    return (this.stopped = this.supervisor.stop().finally(() => endShutdown(this)));
+    return (this.stopped ??= this.supervisor.stop());
   }
 
   /** Opens the job queues if a dispatcher needs them, so that an engine without any fails startup. */

@@ -18,6 +18,8 @@ export interface WorkerRuntime {
   readonly random: () => number;
   /** How long a stop waits for attempts in flight. Read it with {@link graceMsOf}. */
   readonly shutdownGraceMs?: number | undefined;
+  /** @internal during a shutdown, resolves when the listeners of this application have stopped */
+  readonly drained?: (() => Promise<unknown> | undefined) | undefined;
   /** @internal how long lanes may gather verdicts for one commit; without it they do not wait */
   readonly gatherMs?: number | undefined;
   /** @internal without it, attempts are counted only in memory */

@@ -35,7 +35,7 @@ export {
 } from './control/index.js';
 export { writeDeadLetter } from './dead-letter.writer.js';
 export { reasonSuffix } from './failed-attempt.js';
-export { DispatcherCoreModule } from './dispatcher-core.module.js';
+export { DISPATCHER_PROVIDERS } from './dispatcher.providers.js';
 export { DispatcherGroup } from './dispatcher-group.js';
 export { WorkerState } from './dispatcher-worker.state.js';
 export { getDispatcherToken, InjectDispatcher } from './dispatcher.decorators.js';

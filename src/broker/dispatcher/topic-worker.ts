@@ -107,6 +107,12 @@ export abstract class TopicWorker implements RetryingWorker {
     this.end();
     const isDone = this.state === WorkerState.STOPPED && !this.isSyncing && this.deps.retries.written() === undefined;
     if (isDone || (await this.endedWithin(graceMsOf(this.deps.runtime)))) return;
+    // A listener of this application has its own grace period, and may still succeed after its signal has aborted.
+    const drained = this.deps.runtime.drained?.();
+    if (drained !== undefined) {
+      await Promise.race([this.ended(), drained]);
+      if (await this.endedWithin(ABORT_GRACE_MS)) return;
+    }
     this.deps.group.aborting.abort();
     if (await this.endedWithin(ABORT_GRACE_MS)) return;
     this.terms.logger.warn(`${this.logPrefix}: worker did not stop in time and was abandoned`);

@@ -1,15 +1,7 @@
 import { randomUUID } from 'node:crypto';
-import {
-  type BeforeApplicationShutdown,
-  type DynamicModule,
-  Inject,
-  Injectable,
-  Module,
-  Optional,
-} from '@nestjs/common';
+import { type BeforeApplicationShutdown, Inject, Injectable, Optional } from '@nestjs/common';
 import { WaitEnd } from '../../common/async/index.js';
 import { realPathOf } from '../../common/file-system/index.js';
-import { Unlogged } from '../../common/lifecycle/index.js';
 import {
   BROKER_SCHEMA,
   ENGINE,
@@ -146,14 +138,5 @@ export class BrokerQueues implements BeforeApplicationShutdown {
     if (engine === 'postgres' && postgres !== undefined && this.engine.isShared === true)
       return { postgres: { ...postgres, maxConnections: postgres.maxJobConnections } };
     return undefined;
-  }
-}
-
-@Unlogged()
-@Module({})
-export class BrokerQueuesModule {
-  /** @param imports the modules that export the settings and the engine */
-  static register(imports: DynamicModule[]): DynamicModule {
-    return { module: BrokerQueuesModule, imports, providers: [BrokerQueues], exports: [BrokerQueues] };
   }
 }

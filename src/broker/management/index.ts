@@ -2,7 +2,7 @@ export { AuditService } from './audit/audit.service.js';
 export { DeadLettersService } from './dead-letters/index.js';
 export { dispatcherSettingsOf, DispatchersService } from './dispatchers/index.js';
 export { TASKS_ROLE, TasksService } from './tasks/index.js';
-export { ManagementModule } from './management.module.js';
+export { MANAGEMENT_SERVICES } from './management.providers.js';
 export { NodesService } from './overview/nodes.service.js';
 export { counted, OverviewService } from './overview/overview.service.js';
 export {

@@ -1,5 +1,5 @@
 import { type DynamicModule, Module, type ModuleMetadata, type Provider, type Type } from '@nestjs/common';
-import { FailedStartModule, Unlogged } from '../../common/lifecycle/index.js';
+import { inLifecycle, Layer } from '../../common/lifecycle/index.js';
 import { Authenticator, authProviders } from '../auth/index.js';
 import { DispatcherSupervisor, NodeReports } from '../dispatcher/index.js';
 import { AuditService } from '../management/index.js';
@@ -43,8 +43,7 @@ export const PUBLIC_CONTROLLERS: readonly Type[] = [ConsoleController, DocsContr
 export const CONTROLLER_DEPENDENCIES: readonly Type[] = [AdminEndpoint, AdminServices, MetricsExporter];
 
 /** The providers of `OperationsModule`, without routes. Global, because the broker injects its settings. */
-@Unlogged()
-@Module({ imports: [FailedStartModule] })
+@Module({})
 export class OperationsCoreModule {
   /**
    * @param settings provides {@link OPERATIONS_SETTINGS}
@@ -98,6 +97,7 @@ export class OperationsCoreModule {
         ...authProviders,
         AdminServices,
         HistoryService,
+        inLifecycle(Layer.BROKER, [HistoryService], ['onModuleDestroy']),
         QueuesService,
         QueueJobsService,
         QueueAttentionService,

@@ -11,7 +11,6 @@ import {
   type Type,
 } from '@nestjs/common';
 import { decoratorsOf, type RouteDecoratorOptions } from '../../common/http/index.js';
-import { Unlogged } from '../../common/lifecycle/index.js';
 import { distinctModule, OptionRules, providerFromFactory } from '../../common/options/index.js';
 import { settingsError } from '../../core/index.js';
 import { publishPathOf } from '../publish/index.js';
@@ -132,7 +131,7 @@ export function operationsOf(
 ): DynamicModule {
   if (!Array.isArray(guards)) throw new OptionRules(origin).invalid('guards', undefined, 'must be a list of guards');
   const prefix = path === undefined ? '' : `${publishPathOf(path, origin)}/`;
-  const allDecorators = [Unlogged(), ...decoratorsOf({ decorators }, origin)];
+  const allDecorators = decoratorsOf({ decorators }, origin);
   const runsGuardsTwice = guards.length > 0 && decorators !== undefined && decorators.length > 0;
   assertDevSignIn(devSignIn, guards.length > 0, new OptionRules(origin));
   const routes = { prefix, guards, runsGuardsTwice, decorators: allDecorators, devSignIn, imports, settings };
@@ -140,7 +139,6 @@ export function operationsOf(
 }
 
 /** A subclass, so that the routes get a prefix that `RouterModule` gives to `OperationsModule`. */
-@Unlogged()
 @Module({})
 class OperationsRoutesModule extends OperationsModule {
   override async onModuleInit(): Promise<void> {}

@@ -11,6 +11,7 @@ import {
   VERSION_NEUTRAL,
 } from '@nestjs/common';
 import { HttpMount, type PlatformRequest, type PlatformResponse } from '../../common/http/index.js';
+import { inLifecycle, Layer } from '../../common/lifecycle/index.js';
 import { settingsError } from '../../core/index.js';
 import { routePathOf } from '../publish/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
@@ -58,7 +59,10 @@ export function queueRoutesAt(path: string | undefined): QueueRoutes {
         take: (request, response, next, source) => endpoint.claim(request, response, endpoint.rule, next, source),
       }),
   };
-  return { controllers: [controllerAt(path)], providers: [QueueEndpoint, claim] };
+  return {
+    controllers: [controllerAt(path)],
+    providers: [QueueEndpoint, inLifecycle(Layer.BROKER, [QueueEndpoint]), claim],
+  };
 }
 
 /** Nest needs the routes before it calls the factory of the settings. */

@@ -1,3 +1,2 @@
 export { scheduleOfRequest } from './schedule-request.js';
-export { SchedulesModule } from './schedules.module.js';
 export { SchedulesService } from './schedules.service.js';

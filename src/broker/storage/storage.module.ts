@@ -6,7 +6,6 @@ import {
   NodeFileSystem,
   pm2WatchWarning,
 } from '../../common/file-system/index.js';
-import { Unlogged } from '../../common/lifecycle/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { ENGINE, type Engine, GuestEngine, type MigrationTarget } from '../../core/index.js';
 import { type DirectoryDependencies, DirectoryEngine } from '../../engines/directory/index.js';
@@ -36,7 +35,6 @@ export const GIVEN_ENGINE = Symbol('mmmq.given-engine');
  * Provides the engine that the settings select, and exports only {@link ENGINE}. The standalone broker also looks up
  * {@link FILE_SYSTEM} to enable inline writes.
  */
-@Unlogged()
 @Module({})
 export class StorageModule {
   /** @param settings the module that exports {@link BROKER_SETTINGS} */

@@ -8,14 +8,7 @@ import {
   type OnModuleInit,
 } from '@nestjs/common';
 import { EventEmitter2, EventEmitterReadinessWatcher } from '@nestjs/event-emitter';
-import {
-  beginShutdown,
-  type Clock,
-  endShutdown,
-  Semaphore,
-  startBackground,
-  systemClock,
-} from '../../common/async/index.js';
+import { type Clock, Semaphore, startBackground, systemClock } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import {
   ENGINE,
@@ -51,15 +44,6 @@ type DirectListener = (event: TopicQueueInitialized, isEmitted: boolean) => unkn
  */
 @Injectable()
 export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, OnApplicationShutdown {
-  /**
-   * An error from it fails startup while the log is still closed.
-   * @internal
-   */
-  beforeOpen: (() => Promise<void>) | undefined;
-
-  /** @internal runs before the hooks of the application's modules, which may publish */
-  afterOpen: (() => Promise<void>) | undefined;
-
   /** Called by the node that has stored a dead letter. It must not throw. */
   onDeadLetter?: ((letter: DeadLetter) => void) | undefined;
 
@@ -319,10 +303,13 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
 
   /** Opens the log. An error fails startup. */
   async onModuleInit(): Promise<void> {
-    await this.beforeOpen?.();
+    if (this.currentState !== TopicQueueServiceState.STARTING)
+      throw new MmmqError(
+        ErrorCode.CLOSED,
+        'the store of this application has been closed; create a new application, or compile the testing module again',
+      );
     this.engine.onTopic((log) => this.register(log));
     await this.engine.open();
-    await this.afterOpen?.();
     this.transition(TopicQueueServiceState.SERVING, TopicQueueServiceState.STARTING);
   }
 
@@ -367,7 +354,6 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   onModuleDestroy(): void {
     if (this.currentState !== TopicQueueServiceState.SERVING) return;
     this.transition(TopicQueueServiceState.STOPPING, TopicQueueServiceState.SERVING);
-    beginShutdown(this);
   }
 
   /** The HTTP server is already closed. Waits for appends in flight, then closes the log. */
@@ -375,12 +361,8 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
     if (this.currentState === TopicQueueServiceState.CLOSING || this.isClosed) return;
     this.currentState = TopicQueueServiceState.CLOSING;
     if (this.inFlight > 0) await new Promise<void>((resolve) => (this.onDrained = resolve));
-    try {
-      await Promise.all(this.topicQueues().map((topicQueue) => topicQueue.close()));
-      await this.engine.close();
-    } finally {
-      endShutdown(this);
-    }
+    await Promise.all(this.topicQueues().map((topicQueue) => topicQueue.close()));
+    await this.engine.close();
     this.transition(TopicQueueServiceState.CLOSED, TopicQueueServiceState.CLOSING);
   }
 

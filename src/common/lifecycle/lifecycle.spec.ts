@@ -1,7 +1,7 @@
 import { expect, it } from '@jest/globals';
 import { Global, Injectable, Module, Scope, type Provider } from '@nestjs/common';
 import { Test, type TestingModule } from '@nestjs/testing';
-import { FailedStartModule } from './index.js';
+import { inLifecycle, Layer } from './index.js';
 
 const FAILURE = new Error('failed');
 
@@ -12,7 +12,9 @@ async function application(provider: Provider): Promise<{ app: TestingModule; ca
     onModuleDestroy: () => calls.push(`${owner} destroy`),
     onApplicationShutdown: () => calls.push(`${owner} shutdown`),
   });
-  @Module({ imports: [FailedStartModule], providers: [{ provide: 'own', useFactory: () => hooksOf('own') }] })
+  class Own {}
+  const own = { provide: Own, useFactory: () => Object.assign(new Own(), hooksOf('own')) };
+  @Module({ providers: [own, inLifecycle(Layer.STORE, [Own])] })
   class OwnModule {}
   const user = { provide: 'user', inject: ['subject'], useFactory: () => hooksOf('user') };
   @Global()

@@ -1,6 +1,4 @@
-import { Module, type DynamicModule, type FactoryProvider } from '@nestjs/common';
-import { DiscoveryModule } from '@nestjs/core';
-import { FailedStartModule, Unlogged } from '../../common/lifecycle/index.js';
+import type { FactoryProvider, Provider } from '@nestjs/common';
 import {
   BROKER_SETTINGS,
   OPERATIONS_SETTINGS,
@@ -29,17 +27,12 @@ const directory: FactoryProvider<DispatcherDirectory> = {
   useFactory: (supervisor: DispatcherSupervisor) => supervisor.directory,
 };
 
-/** Runs the application's dispatchers. Only `BrokerModule` imports it. */
-@Unlogged()
-@Module({ imports: [FailedStartModule] })
-export class DispatcherCoreModule {
-  /** @param topicQueueModule exports `TopicQueueService`; must be the same object everywhere, as Nest uses identity */
-  static register(topicQueueModule: DynamicModule): DynamicModule {
-    return {
-      module: DispatcherCoreModule,
-      imports: [DiscoveryModule, topicQueueModule],
-      providers: [DispatcherRegistry, DispatcherSupervisor, NodeReports, allowedHosts, secrets, directory],
-      exports: [DispatcherRegistry, DispatcherSupervisor, NodeReports, AllowedHosts, DispatcherDirectory],
-    };
-  }
-}
+/** They run the application's dispatchers, and need `DiscoveryModule` and the topic queues. */
+export const DISPATCHER_PROVIDERS: readonly Provider[] = [
+  DispatcherRegistry,
+  DispatcherSupervisor,
+  NodeReports,
+  allowedHosts,
+  secrets,
+  directory,
+];

@@ -1,5 +1,4 @@
-import { type DynamicModule, Module, type Provider } from '@nestjs/common';
-import { FailedStartModule, Unlogged } from '../../common/lifecycle/index.js';
+import type { Type } from '@nestjs/common';
 import { AuditService } from './audit/audit.service.js';
 import { DeadLetterLogs, DeadLettersService } from './dead-letters/index.js';
 import { DispatchersService } from './dispatchers/index.js';
@@ -11,7 +10,11 @@ import { RetentionService } from './retention/retention.service.js';
 import { TrimLock } from './retention/trim-lock.js';
 import { TopicsService } from './topics/topics.service.js';
 
-const SERVICES: Provider[] = [
+/**
+ * The services behind the admin API, the CLI and the console. They always run, because pauses, run-time dispatchers,
+ * tasks and retention must work while the admin API is off.
+ */
+export const MANAGEMENT_SERVICES: readonly Type[] = [
   DispatchersService,
   DeadLetterLogs,
   DeadLettersService,
@@ -24,16 +27,3 @@ const SERVICES: Provider[] = [
   NodesService,
   AuditService,
 ];
-
-/**
- * The services behind the admin API, the CLI and the console. They always run, because pauses, run-time dispatchers,
- * tasks and retention must work while the admin API is off. Only `BrokerModule` imports this module.
- */
-@Unlogged()
-@Module({ imports: [FailedStartModule] })
-export class ManagementModule {
-  /** @param imports the modules that export the settings, the engine, the topic queues and the dispatchers */
-  static register(imports: readonly DynamicModule[]): DynamicModule {
-    return { module: ManagementModule, imports: [...imports], providers: SERVICES, exports: SERVICES };
-  }
-}
