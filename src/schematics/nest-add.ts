@@ -1,4 +1,5 @@
 import { posix } from 'node:path';
+import { convertTest, TEST_FILE, TEST_FOLDERS } from './existing-tests.js';
 import { moduleCall } from './module-call.js';
 import { withRequiredPeers } from './required-peers.js';
 import { SourceEditor } from './source.editor.js';
@@ -88,18 +89,28 @@ export function nestAdd({ sourceRoot = 'src' }: { sourceRoot?: string }): (tree:
       if (main.callOnApplication('enableShutdownHooks()')) tree.overwrite(mainPath, main.text);
       else logger.warn('Call app.enableShutdownHooks() at startup, so that running listeners can finish at shutdown.');
     }
-    testInMemory(tree, posix.join(sourceRoot, '../test/app.e2e-spec.ts'));
+    convertTests(tree, sourceRoot, name, context);
     ignore(tree, dataDir);
     if (tree.exists('yarn.lock')) installPeers(tree, context);
   };
 }
 
-/** Otherwise the generated test would wait for the development server's directory, or consume its messages. */
-function testInMemory(tree: Tree, path: string): void {
-  const test = new SourceEditor(textOf(tree, path));
-  if (MMMQ_IMPORT.test(test.text) || !test.wrapCall('Test.createTestingModule', 'withMemoryStorage')) return;
-  test.addImport('withMemoryStorage', 'mmmq/testing');
-  tree.overwrite(path, test.text);
+function convertTests(tree: Tree, sourceRoot: string, rootModule: string, { logger }: Context): void {
+  const project = posix.dirname(sourceRoot);
+  const paths: string[] = [];
+  // The project's other folders may be large or unreadable, such as the volume of a database.
+  for (const folder of [sourceRoot, ...TEST_FOLDERS.map((name) => posix.join(project, name))])
+    tree.getDir(folder).visit((path) => void paths.push(path.slice(1)));
+  for (const path of paths.filter((each) => TEST_FILE.test(posix.relative(project, each)))) {
+    const original = textOf(tree, path);
+    const { text, mayOpenDirectory } = convertTest(original, rootModule);
+    if (text !== original) tree.overwrite(path, text);
+    if (mayOpenDirectory)
+      logger.warn(
+        `${path} uses ${rootModule}, so it may open the data directory. Create its application with ` +
+          "withMemoryStorage(Test.createTestingModule(…)) from 'mmmq/testing'.",
+      );
+  }
 }
 
 /** npm and pnpm install a package's peers, but Yarn does not. */

@@ -30,13 +30,17 @@ export class SourceEditor {
     return true;
   }
 
-  /** Passes the first call of `callee` to the function `wrapper`. Returns false if there is no such call. */
-  wrapCall(callee: string, wrapper: string): boolean {
-    const call = this.find(this.ts.isCallExpression, ({ expression }) => expression.getText() === callee);
+  /** Passes each call of `callee` to the function `wrapper`. Returns false if there is no such call. */
+  wrapCalls(callee: string, wrapper: string): boolean {
+    const calls = (node: TypeScript.Node, name: string): boolean =>
+      this.ts.isCallExpression(node) && node.expression.getText().replaceAll(/\s/g, '') === name;
+    const call = this.find(this.ts.isCallExpression, (node) => calls(node, callee) && !calls(node.parent, wrapper));
     if (call === undefined) return false;
     const indent = this.indentOf(call);
-    const argument = indented(call.getText(), '  ');
+    // Indenting would change the text of a template literal.
+    const argument = call.getText().includes('`') ? call.getText() : indented(call.getText(), '  ');
     this.replace(call.getStart(), call.end, `${wrapper}(\n${indent}  ${argument},\n${indent})`);
+    this.wrapCalls(callee, wrapper);
     return true;
   }
 

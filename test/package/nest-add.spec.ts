@@ -190,6 +190,33 @@ beforeEach(async () => {
 });`);
   });
 
+  it('converts every test of the root module, and names those that it cannot convert', async () => {
+    const builder = 'await Test.createTestingModule({ imports: [AppModule] }).compile();\n';
+    const unchanged = {
+      'src/orders.service.spec.ts': builder.replace('AppModule', 'OrdersModule'),
+      'test/factory.e2e-spec.ts': 'await NestFactory.create(AppModule);',
+      'test/indirect.e2e-spec.ts': 'await startApplication(AppModule);',
+    };
+    const dir = await linkedApplication({
+      'src/app.module.ts': moduleOf('{}'),
+      'src/app.module.spec.ts': builder,
+      'test/orders/orders.e2e-spec.ts': builder + builder.replace('Test.', 'Test\n  .'),
+      'e2e/create-app.ts': builder,
+      ...unchanged,
+    });
+    const output = await nestAdd(dir);
+    const files = await filesOf(dir);
+    const wrapsIn = (path: string) => files[path]?.match(/withMemoryStorage\(/g)?.length;
+    expect(['src/app.module.spec.ts', 'test/orders/orders.e2e-spec.ts', 'e2e/create-app.ts'].map(wrapsIn)).toEqual([
+      1, 2, 1,
+    ]);
+    expect(files).toMatchObject(unchanged);
+    expect(output.match(/[\w/.-]+(?= uses AppModule)/g)).toEqual([
+      'test/factory.e2e-spec.ts',
+      'test/indirect.e2e-spec.ts',
+    ]);
+  });
+
   it("leaves the user's data directory and listener file alone", async () => {
     const own = { 'data/countries.csv': 'kr', 'src/order-events.listener.ts': '// mine' };
     const dir = await linkedApplication({ ...own, 'src/app.module.ts': moduleOf('{}') });
