@@ -1,6 +1,7 @@
 import type { Readable } from 'node:stream';
 import type { HeadObjectOutput, S3Client } from '@aws-sdk/client-s3';
 import { missingPackage, OptionRules } from '../common/options/index.js';
+import { checkPeerVersion } from '../common/packaging/index.js';
 import { errorMessage } from '../core/index.js';
 import type { ObjectPage, ObjectStore } from './object-store.port.js';
 
@@ -135,6 +136,7 @@ class S3Store implements ObjectStore {
   }
 
   private async load(): Promise<Sdk> {
+    checkPeerVersion('@aws-sdk/client-s3');
     try {
       return (this.sdk ??= await import('@aws-sdk/client-s3'));
     } catch (error) {

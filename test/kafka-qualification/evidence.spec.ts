@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
-import packageJson from '../../package.json' with { type: 'json' };
+import { SUPPORTED_PEERS } from '../../src/common/packaging/peer-versions.js';
 import { CARDS, EVIDENCE, fingerprintOf } from '../../src/kafka/cards/index.js';
 import { installedClientVersion } from '../../src/kafka/protocol/index.js';
 import { provenSourcesSha256 } from './proven-sources.js';
@@ -35,10 +35,8 @@ describe('the qualification evidence', () => {
     expect(stale).toEqual([]);
   });
 
-  it('covers exactly the client versions of the peer range [K106]', () => {
-    expect(packageJson.peerDependencies['@platformatic/kafka']).toBe(
-      EVIDENCE.records.map(({ clientVersion }) => clientVersion).join(' || '),
-    );
+  it('covers exactly the supported client versions [K106]', () => {
+    expect(SUPPORTED_PEERS['@platformatic/kafka']).toEqual(EVIDENCE.records.map(({ clientVersion }) => clientVersion));
   });
 });
 

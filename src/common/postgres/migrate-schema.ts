@@ -1,5 +1,6 @@
 import type { Client, ClientConfig } from 'pg';
 import { missingPackage } from '../options/index.js';
+import { checkPeerVersion } from '../packaging/index.js';
 import { whenAvailable } from './database-wait.js';
 import { isolatedClientClass } from './isolated-client.js';
 import type { MigrateOptions } from './migrate.options.js';
@@ -121,6 +122,7 @@ async function ensureSchema(client: Client, schema: string): Promise<void> {
 
 /** Loaded lazily, because only migrations need it. */
 async function loadRunner(subject: string): Promise<typeof import('node-pg-migrate').runner> {
+  checkPeerVersion('node-pg-migrate');
   try {
     return (await import('node-pg-migrate')).runner;
   } catch (error) {

@@ -1,5 +1,5 @@
 import { missingPackage } from '../options/index.js';
-import { requirePg } from '../packaging/index.js';
+import { checkPeerVersion, requirePg } from '../packaging/index.js';
 
 type Pg = typeof import('pg');
 
@@ -9,6 +9,7 @@ type Pg = typeof import('pg');
  * @throws {MmmqError} if `pg` is not installed
  */
 export function loadPg(subject = 'outbox'): Pg {
+  checkPeerVersion('pg');
   // require() instead of import() keeps opening the database synchronous.
   return requirePg((error) => {
     throw missingPackage(`the ${subject} needs pg`, 'npm install pg@8', error);

@@ -1,4 +1,5 @@
 import { missingPackage } from '../../common/options/index.js';
+import { checkPeerVersion } from '../../common/packaging/index.js';
 import { sha256 } from '../../core/index.js';
 import type { ContractFolder, SchemaFile } from './contract-files.js';
 
@@ -91,6 +92,7 @@ function pascalCase(words: string): string {
 }
 
 async function typeGenerator(): Promise<Pick<typeof import('json-schema-to-typescript'), 'compile'>> {
+  checkPeerVersion('json-schema-to-typescript');
   try {
     return await import('json-schema-to-typescript');
   } catch (error) {

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { Schema, Type, types } from 'avsc';
 import { missingPackage } from '../../common/options/index.js';
+import { checkPeerVersion } from '../../common/packaging/index.js';
 import { pointerStep } from '../document/document.limits.js';
 import { AvroSchemas, type AvroField, type AvroType } from './avro.schema.js';
 import {
@@ -73,6 +74,7 @@ export async function avroCodec(): Promise<Codec> {
 }
 
 async function library(): Promise<typeof import('avsc')> {
+  checkPeerVersion('avsc');
   try {
     return (await import('avsc')).default;
   } catch (error) {

@@ -1,5 +1,6 @@
 import type { Enum, Field, MapField, Reader, Type } from 'protobufjs';
 import { missingPackage } from '../../common/options/index.js';
+import { checkPeerVersion } from '../../common/packaging/index.js';
 import { errorMessage } from '../../core/index.js';
 import { DocumentError } from '../document/document.limits.js';
 import {
@@ -92,6 +93,7 @@ export async function protobufCodec(): Promise<Codec> {
 }
 
 async function library(): Promise<Library> {
+  checkPeerVersion('protobufjs');
   try {
     return (await import('protobufjs')).default;
   } catch (error) {

@@ -1,6 +1,7 @@
 import type { Ajv2020 as Ajv } from 'ajv/dist/2020.js';
 import type { FormatsPlugin } from 'ajv-formats';
 import { missingPackage } from '../../common/options/index.js';
+import { checkPeerVersion } from '../../common/packaging/index.js';
 
 /** A validation failure: its location and the violated rule, never the value. */
 export interface SchemaFinding {
@@ -64,6 +65,8 @@ export async function loadValidator(): Promise<SchemaValidator> {
 }
 
 async function packages(): Promise<{ readonly Ajv2020: typeof Ajv; readonly addFormats: FormatsPlugin }> {
+  checkPeerVersion('ajv');
+  checkPeerVersion('ajv-formats');
   try {
     const [{ Ajv2020 }, formats] = await Promise.all([import('ajv/dist/2020.js'), import('ajv-formats')]);
     return { Ajv2020, addFormats: formats.default.default };

@@ -1,5 +1,6 @@
 import { retrying } from '../../common/async/index.js';
 import { OptionRules } from '../../common/options/index.js';
+import { checkPeerVersion } from '../../common/packaging/index.js';
 import { ErrorCode, errorMessage, MmmqError, settingsError } from '../../core/index.js';
 import { KafkaReader, type FetchResult } from '../fetch/index.js';
 import {
@@ -39,6 +40,7 @@ export class KafkaTopicReader {
     const settings = connectionSettings(options);
     const expected = settings.clusterId;
     const connection = protocolOptionsOf(settings, await resolveSecurity(settings), REQUEST_TIMEOUT_MS);
+    checkPeerVersion('@platformatic/kafka');
     const topics = new KafkaTopicReader(await PlatformaticKafkaProtocol.open(connection), signal);
     try {
       const found = await topics.clusterId();

@@ -1,4 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
+import { checkPeerVersion } from '../../../common/packaging/index.js';
 import { inBackground, retrying, Semaphore, systemClock, WaitEnd } from '../../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
 import { KafkaReader } from '../../../kafka/fetch/index.js';
@@ -170,6 +171,7 @@ export class ClusterClient {
   private async connect(material: SecurityMaterial): Promise<KafkaTransport> {
     const expected = this.settings.connection.clusterId;
     const options = protocolOptionsOf(this.settings.connection, material, REQUEST_TIMEOUT_MS);
+    checkPeerVersion('@platformatic/kafka');
     const protocol = await PlatformaticKafkaProtocol.open(options);
     try {
       const { clusterId } = await protocol.metadata([]);
