@@ -24,7 +24,8 @@ export default class QueueRunner {
       if (watcher.isInterrupted()) return;
       const runtime = runtimes[laneOf(test)];
       await onStart(test);
-      await pool.run(test, { ...runtime, env: { ...inherited, ...runtime.env } }).then(
+      // Code recognizes Jest by the variable that its own runner sets.
+      await pool.run(test, { ...runtime, env: { ...inherited, ...runtime.env, JEST_WORKER_ID: '1' } }).then(
         (result) => onResult(test, result),
         (error) => onFailure(test, error),
       );

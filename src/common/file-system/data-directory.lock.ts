@@ -64,8 +64,9 @@ function holderAndRemedy(owner: string, isQueues: boolean, waitedMs: number | un
       `another broker in this process (${owner})${after}: ` +
       (waitedMs === undefined
         ? 'import BrokerModule once, or give each its own directory'
-        : 'import LocalModule once, and no BrokerModule next to it') +
-      '; an earlier application that was not closed also keeps the lock until the process exits'
+        : 'import MmmqModule or LocalModule once, and no BrokerModule next to it') +
+      '; an earlier application that was not closed also keeps the lock until the process exits. ' +
+      'In a test, call app.close(), or use withMemoryStorage of mmmq/testing, which opens no directory'
     );
   const holder = `another broker${named} or an offline tool${after}`;
   if (waitedMs === undefined)

@@ -212,8 +212,14 @@ describe('a node', () => {
   it('is refused beside another of its process', async () => {
     const [dir, sharedHere] = [await newDirectory(), new Set<string>()];
     const first = await open(dir, { sharedHere });
-    await expect(open(dir, { sharedHere, lockWaitMs: 0 })).rejects.toThrow('import LocalModule once');
+    await expect(open(dir, { sharedHere, lockWaitMs: 0 })).rejects.toThrow('LocalModule once');
     await Promise.all([open(dir, { sharedHere }), first.close()]);
+  });
+
+  it("names memory storage within a test's time limit, if an earlier test has not closed its node", async () => {
+    const [dir, sharedHere] = [await newDirectory(), new Set<string>()];
+    await open(dir, { sharedHere });
+    await expect(open(dir, { sharedHere, lockWaitMs: 15_000 })).rejects.toThrow(/after 3000 ms: .*withMemoryStorage/);
   });
 
   it('keeps its claim through a takeover, and sees what it has missed', async () => {

@@ -32,6 +32,9 @@ const MAX_REMOTE_READS = 16;
 /** Longer than a takeover, which must not make a process unready. */
 const PROBLEMS_WAIT_MS = 2_000;
 const PREDECESSOR_POLL_MS = 25;
+/** Jest and Vitest end a test after five seconds, and would hide a later error. */
+const PREDECESSOR_WAIT_IN_TEST_MS = 3_000;
+const TEST_RUNNER_VARIABLES = ['JEST_WORKER_ID', 'VITEST_WORKER_ID'];
 
 /** The real paths of the directories that a node of this process shares. */
 const SHARED_HERE = new Set<string>();
@@ -227,7 +230,8 @@ export class DirectoryEngine implements Engine {
   /** A second application in one process is a mistake, unless hot reload is still closing the first. */
   async #awaitPredecessor(): Promise<void> {
     const { dir } = this.#connection;
-    const { lockWaitMs = 0 } = this.storage;
+    const isTest = TEST_RUNNER_VARIABLES.some((name) => process.env[name] !== undefined);
+    const lockWaitMs = Math.min(this.storage.lockWaitMs ?? 0, isTest ? PREDECESSOR_WAIT_IN_TEST_MS : Infinity);
     for (const endMs = monotonicMs() + lockWaitMs; this.#sharedHere.has(dir); await pause(PREDECESSOR_POLL_MS))
       if (monotonicMs() >= endMs) throw new DataDirectoryLockedError(dir, String(process.pid), false, lockWaitMs);
     this.#sharedHere.add(dir);
