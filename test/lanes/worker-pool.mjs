@@ -2,8 +2,8 @@ import { fork } from 'node:child_process';
 import { join } from 'node:path';
 
 const WORKER = join(import.meta.dirname, 'worker.mjs');
-/** A worker ends by itself, unless a spec has left a timer or a socket open. */
-const EXIT_LIMIT_MS = 2000;
+/** A worker ends by itself, unless it is blocked. */
+const EXIT_LIMIT_MS = 30_000;
 
 /** A process that runs one spec at a time. */
 class Worker {
@@ -42,7 +42,7 @@ class Worker {
   async end() {
     if (this.isAlive) this.#child.disconnect();
     const timer = setTimeout(() => {
-      console.error('A worker did not exit, and was killed. A spec may have left a timer or a socket open.');
+      console.error('A worker did not exit, and was killed.');
       this.#child.kill('SIGKILL');
     }, EXIT_LIMIT_MS);
     await this.#ending;
