@@ -79,9 +79,6 @@ export async function link(app: string, name: string, alias: string = name): Pro
  */
 export async function compile(app: string): Promise<readonly string[]> {
   await writeFile(join(app, 'tsconfig.json'), JSON.stringify(TSCONFIG));
-  const tsc = join(REPOSITORY, 'node_modules/typescript/bin/tsc');
-  const result = await run(process.execPath, [tsc, '-p', app, '--pretty', 'false'], { cwd: app }).catch(
-    (failure: { stdout: string }) => failure,
-  );
-  return result.stdout.split('\n').filter((line) => /^\S/.test(line) && !/^[^(]*node_modules\/(?!mmmq\/)/.test(line));
+  const { stdout } = await run(process.execPath, [join(import.meta.dirname, 'compile.program.mjs')], { cwd: app });
+  return stdout.split('\n').filter((line) => /^\S/.test(line));
 }
