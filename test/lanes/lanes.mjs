@@ -36,15 +36,19 @@ const SHARED_DIRECTORY = [
 
 /** Other slow specs next to the source: large bodies, many requests, commands. The gate runs them in the e2e lane. */
 const SLOW_UNITS = [
+  'src/application/caller-options.spec.ts',
   'src/broker/dispatcher/consumer-client/consumer-client.spec.ts',
   'src/broker/management/dead-letters/dead-letters.service.spec.ts',
   'src/broker/management/lone-and-guest.spec.ts',
   'src/broker/management/several-applications.spec.ts',
   'src/cli/admin/admin.commands.spec.ts',
+  'src/cli/admin/topics.commands.spec.ts',
   'src/cli/contracts/contracts.commands.spec.ts',
   'src/common/typed-topic/dto-libraries.spec.ts',
   'src/express/broker-express.adapter.spec.ts',
+  'src/local/caller-context.spec.ts',
   'src/message/batch.parser.spec.ts',
+  'src/ownership/simulation.spec.ts',
 ];
 /** They start a broker and a consumer for each test, and wait for real timeouts. The gate runs them in the e2e lane. */
 const OVER_SOCKETS = [
