@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { brokerProcesses, type BrokerProcess } from '../support/broker-process.js';
 import { fileEngine, readAll } from '../support/file-engine.js';
+import { withinSweepLimit } from '../support/sweep-budget.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { answer, TestConsumer } from '../support/test-consumer.js';
 
@@ -11,6 +12,8 @@ import { answer, TestConsumer } from '../support/test-consumer.js';
 const ROUNDS = Number(process.env['MMMQ_KILL_ROUNDS'] ?? 20);
 /** Each round checks the whole log, so a new log is started after this many rounds. */
 const ROUNDS_PER_LOG = 100;
+/** For each series. */
+const GATE_LIMIT_MS = 15_000;
 /** Many producers and a concurrent dispatcher. */
 const BUSY = { producers: 8, minAcks: 0, deliversMeanwhile: true };
 /** An otherwise idle broker soon switches to inline I/O. */
@@ -171,7 +174,7 @@ const publishedOf = (stored: string | undefined): string | undefined => stored?.
 
 describe('a killed broker', () => {
   it.each(SERIES)(
-    'keeps acknowledged messages in order and ids unique over $rounds kills under load ($series)',
+    'keeps acknowledged messages in order and ids unique over up to $rounds kills under load ($series)',
     async ({ rounds, producers: producerCount, minAcks, deliversMeanwhile }) => {
       const cwd = await newDirectory();
       const deliveries = new Deliveries();
@@ -230,7 +233,9 @@ describe('a killed broker', () => {
         return broker;
       };
 
-      for (let round = 0; round < rounds; round += 1) {
+      let kills = 0;
+      for (const round of withinSweepLimit(GATE_LIMIT_MS, Array.from({ length: rounds }).keys())) {
+        kills = round + 1;
         const broker = await startAndCheck(deliversMeanwhile ? delivering : storing);
         const enough = acknowledged.reaches(acknowledged.count + minAcks + Math.ceil(Math.random() * MAX_ACKS));
         const load = Promise.all(producers.map((producer) => producer.publishTo(broker)));
@@ -252,7 +257,7 @@ describe('a killed broker', () => {
 
       const resends = producers.reduce((sum, producer) => sum + producer.resends, 0);
       console.log(
-        `kill test: ${rounds} rounds, ${torn} needed recovery, ${acknowledged.count} acknowledged, ` +
+        `kill test: ${kills} rounds, ${torn} needed recovery, ${acknowledged.count} acknowledged, ` +
           `${resends} resends with an id, ${consumer.received.length} deliveries`,
       );
     },

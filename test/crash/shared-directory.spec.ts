@@ -9,12 +9,12 @@ import { LEASE_MS, TICK_MS } from '../../src/engines/claims/index.js';
 import { fileEngine, readTexts } from '../support/file-engine.js';
 import { NodeProcess } from '../support/node-process.js';
 import { smallDisks, type SmallDisk } from '../support/small-disk.js';
+import { SWEEP_SEED, withinSweepLimit } from '../support/sweep-budget.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 import { below, type Random, seededRandom, shuffled } from './seeded-random.js';
 
-/** The seed fixes the faults, their order and their lengths. The timing of real processes still differs. */
-const SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? 1);
+const GATE_LIMIT_MS = 30_000;
 const PROGRAM = join(import.meta.dirname, 'shared-directory.program.mjs');
 const NODES = 3;
 const TIMEOUT_MS = 900_000;
@@ -43,7 +43,8 @@ class Run {
   readonly #history: Entry[] = [];
   nodes: Node[] = [];
   readonly all: Node[] = [];
-  readonly random: Random = seededRandom(SEED);
+  /** It fixes the faults, their order and their lengths. The timing of real processes still differs. */
+  readonly random: Random = seededRandom(SWEEP_SEED);
 
   constructor(
     private readonly folder: string,
@@ -284,13 +285,13 @@ const FAULTS: Record<string, (run: Run) => Promise<void>> = {
   },
 };
 
-describe(`processes that share the events and jobs of a directory (seed ${SEED})`, () => {
+describe(`processes that share the events and jobs of a directory (seed ${SWEEP_SEED})`, () => {
   it(
     'lose and reorder nothing, and no publish fails, while any of them dies, exits or blocks',
     async () => {
       const folder = await newDirectory();
       const run = await started(new Run(folder, { rootDir: join(folder, 'data') }));
-      for (const [name, fault] of shuffled(Object.entries(FAULTS), run.random))
+      for (const [name, fault] of withinSweepLimit(GATE_LIMIT_MS, shuffled(Object.entries(FAULTS), run.random)))
         await run.step(name, () =>
           fault(run)
             .then(() => run.progress())

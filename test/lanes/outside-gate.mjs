@@ -1,5 +1,5 @@
 /*
- * The gate runs every spec, except those named here. They cannot run in CI, or do not fit into its 25 minutes. Name
+ * The gate runs every spec, except those named here. They cannot run in CI, or do not fit into its 50 minutes. Name
  * each spec, and never a folder or a pattern, so that a new spec is in the gate. `npm run test:rest` runs these specs.
  */
 
@@ -204,7 +204,7 @@ export const OUTSIDE_GATE = {
   package: [
     {
       reason: 'Each installs or compiles applications of its own. package/package covers each subpath.',
-      specs: specsIn('package', 'guides host-application nest-add nest-majors start tutorial typed-topics'),
+      specs: specsIn('package', 'guides nest-add start typed-topics'),
     },
     {
       reason: 'Whole runs of further examples. The gate runs examples/three-services.',
