@@ -1,3 +1,5 @@
+import * as realTimers from './real-timers.js';
+
 /** Cancels a wait early: an `AbortSignal` or the much cheaper `WaitEnd`. */
 export interface WaitSignal {
   readonly aborted: boolean;
@@ -30,12 +32,16 @@ export const systemClock: Clock = {
   sleep: (ms, signal) => sleep(ms, signal, true),
 };
 
-/** The system clock, but a wait does not keep the process alive. */
+/**
+ * The system clock for housekeeping. A wait does not keep the process alive. It also ignores fake timers, because a
+ * test's `runAllTimers()` would repeat a loop forever.
+ */
 export const unreferencedClock: Clock = { ...systemClock, sleep: (ms, signal) => sleep(ms, signal, false) };
 
 /** Avoids timers/promises, which allocates an error for each cancelled wait. Most waits are cancelled. */
 function sleep(ms: number, signal: WaitSignal, isReferenced: boolean): Promise<void> {
   if (signal.aborted) return Promise.resolve();
+  const { setTimeout, clearTimeout } = isReferenced ? globalThis : realTimers;
   return new Promise((resolve) => {
     const end = (): void => {
       clearTimeout(timer);

@@ -2,8 +2,8 @@ import { performance } from 'node:perf_hooks';
 import * as timers from 'node:timers';
 
 /*
- * The work of job queues must go on while an application's tests use fake timers. Those replace the globals, and some
- * also the module's exports, so these are captured now.
+ * Job queues and housekeeping must go on while an application's tests use fake timers. Those replace the globals, and
+ * some also the module's exports, so these are captured now.
  */
 export const { setImmediate, setTimeout, clearTimeout, setInterval, clearInterval } = timers;
 export const monotonicMs: () => number = performance.now.bind(performance);
