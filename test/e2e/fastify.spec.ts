@@ -29,14 +29,18 @@ type PreParse = (payload: Readable) => Readable | Promise<Readable>;
 interface Hooks {
   addHook(
     name: 'onRequest',
-    hook: (request: unknown, reply: { header(name: string, value: string): void }, done: () => void) => void,
+    hook: (
+      request: { url: string; routeOptions: { bodyLimit: number } },
+      reply: { header(name: string, value: string): void },
+      done: () => void,
+    ) => void,
   ): void;
   addHook(
     name: 'onResponse',
     hook: (request: { url: string }, reply: { statusCode: number }, done: () => void) => void,
   ): void;
   addHook(name: 'preParsing', hook: (request: unknown, reply: unknown, payload: Readable) => Promise<Readable>): void;
-  addHook(name: 'onRoute', hook: (route: { url: string; bodyLimit?: number; preParsing?: unknown[] }) => void): void;
+  addHook(name: 'onRoute', hook: (route: { preParsing?: unknown[] }) => void): void;
   addHook(
     name: 'preHandler',
     hook: (request: { headers: Record<string, unknown> }, reply: unknown, done: () => void) => void,
