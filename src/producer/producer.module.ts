@@ -66,7 +66,8 @@ export class ProducerModule implements OnApplicationShutdown {
   }
 
   async onApplicationShutdown(): Promise<void> {
-    await this.producer?.close();
+    // A test may have replaced it with a mock.
+    if (this.producer instanceof Producer) await this.producer.close();
   }
 }
 
