@@ -9,6 +9,7 @@ import { DispatcherRegistry, termsOf, WorkerState } from '../broker/dispatcher/i
 import { SchedulesService } from '../broker/schedules/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { type Clock, systemClock } from '../common/async/index.js';
+import { Layer, Lifecycle } from '../common/lifecycle/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 import { BROADCASTS } from '../consumer/index.js';
 import { ENGINE, type Engine, ErrorCode, MmmqError, settingsError, stagingOf } from '../core/index.js';
@@ -41,7 +42,6 @@ const POLL_MS = 2;
 const BACKOFF_HINT = '; to skip backoffs, use withMemoryStorage(builder, { clock, backoffOnClock: true })';
 /** The test clock behind each broker's clock. */
 const TESTING_CLOCKS = new WeakMap<Clock, TestingClock>();
-const BUILDERS_WITH_JOBS_IN_MEMORY = new WeakSet<TestingModuleBuilder>();
 
 /**
  * Makes the application's `LocalModule` or `BrokerModule` store messages in memory. It then needs no data directory,
@@ -79,17 +79,12 @@ export function withMemoryStorage(
 
 /** Replaces the locations of new job connections, from `compile()` until the application closes. */
 export function keepJobsInMemory(builder: TestingModuleBuilder): void {
-  // A module has one shutdown hook, so a second hold would never end.
-  if (BUILDERS_WITH_JOBS_IN_MEMORY.has(builder)) return;
-  BUILDERS_WITH_JOBS_IN_MEMORY.add(builder);
   const compile = builder.compile.bind(builder);
   builder.compile = async (options) => {
     const release = holdTestMemory();
     try {
       const module = await compile(options);
-      // A builder cannot add a provider. The first module is Nest's core module, which has no hooks of its own.
-      const [core] = module.get(ModulesContainer).values();
-      Object.assign(core?.instance ?? {}, { onApplicationShutdown: release });
+      Lifecycle.of(module.get(ModulesContainer)).add(Layer.CHECKS, { close: release });
       return module;
     } catch (error) {
       release();
