@@ -17,6 +17,7 @@ import {
   mountedController,
   type RouteDecoratorOptions,
 } from '../common/http/index.js';
+import { unmocked } from '../common/injection/index.js';
 import { inLifecycle, Layer, Lifecycle } from '../common/lifecycle/index.js';
 import { distinctModule, isObject, providerFromFactory, runStartupChecks } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
@@ -224,7 +225,7 @@ export function brokerOn(
   const storage = StorageModule.register(settings);
   const topicQueues = TopicQueueModule.register(storage, settings);
   const modules = [settings, storage, topicQueues];
-  const services = [
+  const services = unmocked([
     BrokerQueues,
     DelayService,
     ...DISPATCHER_PROVIDERS,
@@ -234,7 +235,7 @@ export function brokerOn(
     PublishService,
     ProducerDefaults,
     TransactionalPublisher,
-  ];
+  ]);
   return {
     module: BrokerModule,
     global: true,

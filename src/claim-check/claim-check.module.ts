@@ -10,6 +10,7 @@ import {
   type OnModuleDestroy,
 } from '@nestjs/common';
 import { Loop, unreferencedClock } from '../common/async/index.js';
+import { unmocked } from '../common/injection/index.js';
 import { inLifecycle, Layer } from '../common/lifecycle/index.js';
 import { ASYNC_OPTION_NAMES, importedWithoutOptions, OptionRules } from '../common/options/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
@@ -93,7 +94,7 @@ function withClaimCheck({ providers = [], ...definition }: DynamicModule): Dynam
   return {
     ...definition,
     global: true,
-    providers: [
+    providers: unmocked([
       ...providers,
       { provide: SETTINGS, inject: [OPTIONS], useFactory: claimCheckSettings },
       {
@@ -110,7 +111,7 @@ function withClaimCheck({ providers = [], ...definition }: DynamicModule): Dynam
         inject: [SETTINGS],
         useFactory: ({ store }: ClaimCheckSettings) => new ClaimCheckHealthIndicator(store),
       },
-    ],
+    ]),
     exports: [ClaimCheck, ClaimCheckHealthIndicator],
   };
 }

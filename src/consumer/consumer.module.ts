@@ -60,6 +60,12 @@ export class ConsumerModule {
   }
 }
 
+const bodyReader: FactoryProvider<DeliveryBodyReader> = {
+  provide: DeliveryBodyReader,
+  inject: [CONSUMER_SETTINGS],
+  useFactory: (given: ConsumerSettings) => new DeliveryBodyReader(given),
+};
+
 const endpoint: FactoryProvider<ConsumerEndpoint> = {
   provide: ConsumerEndpoint,
   inject: [CONSUMER_SETTINGS, ListenerExplorer],
@@ -96,7 +102,7 @@ function consumerOf({ path, guards, decorators, imports }: RouteSettings, settin
     module: ConsumerModule,
     imports: [DiscoveryModule, HttpMountModule, ...imports],
     controllers: [mountedController(DeliveriesController, { name: 'ConsumerController', path, guards, decorators })],
-    providers: [settings, DeliveryBodyReader, routeClaim, ...LISTENER_PROVIDERS, stoppingReceivers, endpoint],
+    providers: [settings, bodyReader, routeClaim, ...LISTENER_PROVIDERS, stoppingReceivers, endpoint],
     exports: [ConsumerEndpoint],
   });
 }

@@ -1,20 +1,15 @@
-import { Inject, Injectable, Optional } from '@nestjs/common';
 import { type BodyBuffer, BodyReader, intoBuffer, JSON_TYPE } from '../common/http/index.js';
 import { MEMORY_BUDGETS } from '../common/options/index.js';
-import { CONSUMER_SETTINGS, type ConsumerSettings } from './consumer.options.js';
+import type { ConsumerSettings } from './consumer.options.js';
 
 const DEFAULT_MAX_BODY_BYTES = 16 * 1024 * 1024;
 /** If `maxBodyBytes` is raised, the byte budget fits this many bodies of that size. */
 const LARGEST_BODIES = 4;
 
 /** Reads delivery bodies. Queued bodies are limited by bytes and count, independently of `concurrency`. */
-@Injectable()
 export class DeliveryBodyReader extends BodyReader<BodyBuffer> {
   /** @param owner the receiver of the options, for error responses */
-  constructor(
-    @Inject(CONSUMER_SETTINGS) { maxBodyBytes }: ConsumerSettings,
-    @Optional() owner: string = 'ConsumerModule',
-  ) {
+  constructor({ maxBodyBytes }: ConsumerSettings, owner: string = 'ConsumerModule') {
     const rule = {
       mediaTypes: [JSON_TYPE],
       maxBytes: maxBodyBytes,

@@ -1,5 +1,6 @@
 import { type FactoryProvider, Inject, Injectable, type OnModuleInit, Optional, type Provider } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
+import { unmocked } from '../common/injection/index.js';
 import { STARTUP_CHECK } from '../common/options/index.js';
 import { isDto, prepareDto } from '../common/typed-topic/index.js';
 import { type AnyContract, ContractCatalogue, Encoding, EventReader } from '../contracts/index.js';
@@ -115,7 +116,7 @@ const listenerCheck: FactoryProvider<() => Promise<void>> = {
 /** The providers of a module that calls listeners. */
 export const LISTENER_PROVIDERS: readonly Provider[] = [
   ListenerPipeline,
-  ListenerExplorer,
+  ...unmocked([ListenerExplorer]),
   listenerCheck,
   { provide: LISTENER_RECEIVER, useValue: true },
 ];

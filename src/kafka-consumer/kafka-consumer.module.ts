@@ -9,6 +9,7 @@ import {
 } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { HOLD_STORE, REPLAY_SOURCE, type HoldStore } from '../common/inbound/index.js';
+import { unmocked } from '../common/injection/index.js';
 import { distinctModule, importedWithoutOptions } from '../common/options/index.js';
 import { executorModule, MessageExecutor, STOP_FIRST } from '../consumer/index.js';
 import { ContractCatalogue, EventEncoder } from '../contracts/index.js';
@@ -71,7 +72,7 @@ export class KafkaConsumerModule {
       module: KafkaConsumerModule,
       global: true,
       imports: [...imports, given, executor],
-      providers: [...PROVIDERS, KafkaConsumerHealthIndicator],
+      providers: unmocked([...PROVIDERS, KafkaConsumerHealthIndicator]),
       exports: [KafkaConsumer, KafkaConsumerHealthIndicator],
     });
   }

@@ -10,6 +10,7 @@ import {
   type LoggerService,
   type OnApplicationShutdown,
 } from '@nestjs/common';
+import { unmocked } from '../common/injection/index.js';
 import { inLifecycle, Layer } from '../common/lifecycle/index.js';
 import { importedWithoutOptions, OptionRules } from '../common/options/index.js';
 import { SafeLogger, type MetricsRegistry } from '../common/telemetry/index.js';
@@ -147,7 +148,7 @@ function withPublishers({ providers = [], ...definition }: DynamicModule): Dynam
   return {
     ...definition,
     global: true,
-    providers: [...providers, publisher, bestEffort],
+    providers: unmocked([...providers, publisher, bestEffort]),
     exports: [KafkaPublisher, KafkaBestEffortPublisher],
   };
 }

@@ -66,7 +66,7 @@ export class DispatcherModule implements OnApplicationShutdown {
   ): DynamicModule {
     const dispatchers = dispatcherSettings(definitions, 'DispatcherModule.forRoot').map((settings) => ({
       provide: getDispatcherToken(settings.name),
-      inject: [{ token: CONSUMER_CLIENT, optional: true }],
+      inject: [CONSUMER_CLIENT],
       useFactory: (client?: ConsumerClient) => dispatcherOf(settings, client),
     }));
     return distinctModule({
@@ -87,7 +87,7 @@ export class DispatcherModule implements OnApplicationShutdown {
       { provide: definitions, inject: options.inject ?? [], useFactory: options.useFactory },
       {
         provide: DispatcherGroup,
-        inject: [definitions, { token: CONSUMER_CLIENT, optional: true }],
+        inject: [definitions, CONSUMER_CLIENT],
         useFactory: (given: readonly DispatcherDefinition[], client?: ConsumerClient) =>
           new SubscribedDispatcherGroup(
             dispatcherSettings(given, 'DispatcherModule.forRootAsync').map((settings) =>
@@ -124,7 +124,8 @@ function warnIfWithoutBroker(modules: ModulesContainer): void {
 }
 
 function consumerClientProviders({ consumerClient }: DispatcherModuleOptions): Provider[] {
-  if (consumerClient === undefined) return [];
+  // A test's `useMocker` would fill a missing provider.
+  if (consumerClient === undefined) return [{ provide: CONSUMER_CLIENT, useFactory: () => undefined }];
   return [
     inLifecycle(Layer.PUBLISHERS, [DispatcherModule]),
     typeof consumerClient === 'function'

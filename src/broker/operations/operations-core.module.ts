@@ -1,4 +1,5 @@
 import { type DynamicModule, Module, type ModuleMetadata, type Provider, type Type } from '@nestjs/common';
+import { unmocked } from '../../common/injection/index.js';
 import { inLifecycle, Layer } from '../../common/lifecycle/index.js';
 import { Authenticator, authProviders } from '../auth/index.js';
 import { DispatcherSupervisor, NodeReports } from '../dispatcher/index.js';
@@ -92,7 +93,7 @@ export class OperationsCoreModule {
       module: OperationsCoreModule,
       global: true,
       imports: [...(imports ?? [])],
-      providers: [
+      providers: unmocked([
         settings,
         ...authProviders,
         AdminServices,
@@ -105,7 +106,7 @@ export class OperationsCoreModule {
         MetricsExporter,
         endpoint,
         linkSharing,
-      ],
+      ]),
       exports: [OPERATIONS_SETTINGS, Authenticator, ...CONTROLLER_DEPENDENCIES],
     };
   }

@@ -6,6 +6,7 @@ import {
   NodeFileSystem,
   pm2WatchWarning,
 } from '../../common/file-system/index.js';
+import { unmocked } from '../../common/injection/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { ENGINE, type Engine, GuestEngine, type MigrationTarget } from '../../core/index.js';
 import { type DirectoryDependencies, DirectoryEngine } from '../../engines/directory/index.js';
@@ -42,7 +43,7 @@ export class StorageModule {
     return {
       module: StorageModule,
       imports: [settings],
-      providers: [
+      providers: unmocked([
         { provide: FILE_SYSTEM, useClass: NodeFileSystem },
         {
           provide: ENGINE,
@@ -80,7 +81,7 @@ export class StorageModule {
             { token: STORES_JOBS, optional: true },
           ],
         },
-      ],
+      ]),
       exports: [ENGINE],
     };
   }

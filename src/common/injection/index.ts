@@ -1,1 +1,2 @@
 export { injected, moduleRefOf } from './injected.js';
+export { unmocked } from './unmocked.js';
