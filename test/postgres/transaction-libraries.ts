@@ -21,7 +21,7 @@ import { close, generate, openPrisma8, type PrismaClient } from '../library-vers
 
 type Work<Handle> = (handle: Handle) => Promise<unknown>;
 
-/** A library's own transactions and savepoints. Each transaction gets the connection of the one before it. */
+/** A library's own transactions and savepoints. By default, all transactions use the same connection. */
 export interface TransactionLibrary<Handle = unknown> {
   /** Whether a late call fails on the server, which aborts the next transaction. */
   readonly abortsOthers?: boolean;
@@ -53,13 +53,13 @@ async function between(
   }
 }
 
-async function poolOfOne(connectionString: string) {
+async function poolOf(connectionString: string, max: number) {
   const { Pool } = await load('pg');
-  return new Pool({ connectionString, max: 1 });
+  return new Pool({ connectionString, max });
 }
 
-async function pg(url: string): Promise<TransactionLibrary<PoolClient>> {
-  const pool = await poolOfOne(url);
+async function pg(url: string, max = 1): Promise<TransactionLibrary<PoolClient>> {
+  const pool = await poolOf(url, max);
   return {
     async transaction(work) {
       const client = await pool.connect();
@@ -82,9 +82,9 @@ async function pg(url: string): Promise<TransactionLibrary<PoolClient>> {
   };
 }
 
-async function kysely(url: string, packageName: string) {
+async function kysely(url: string, packageName: string, max: number) {
   const { Kysely, PostgresDialect, sql } = await load(packageName);
-  const db: Kysely<object> = new Kysely({ dialect: new PostgresDialect({ pool: await poolOfOne(url) }) });
+  const db: Kysely<object> = new Kysely({ dialect: new PostgresDialect({ pool: await poolOf(url, max) }) });
   const run = (trx: Kysely<object>, text: string) => sql.raw(text).execute(trx);
   const library: TransactionLibrary<Kysely<object>> = {
     transaction: (work) => db.transaction().execute(work),
@@ -106,8 +106,9 @@ async function kysely(url: string, packageName: string) {
 async function controlledKysely(
   url: string,
   packageName: string,
+  max: number,
 ): Promise<TransactionLibrary<ControlledTransaction<object>>> {
-  const { db, library } = await kysely(url, packageName);
+  const { db, library } = await kysely(url, packageName, max);
   return {
     ...library,
     async transaction(work) {
@@ -135,12 +136,24 @@ async function controlledKysely(
   };
 }
 
-export const TRANSACTION_LIBRARIES = available<(url: string) => Promise<TransactionLibrary>>({
+async function drizzleOf(db: NodePgDatabase): Promise<TransactionLibrary<NodePgDatabase>> {
+  const { sql } = await load('drizzle-orm');
+  return {
+    transaction: (work) => db.transaction(work),
+    savepoint: (tx, work) => tx.transaction(work),
+    run: (tx, text) => tx.execute(sql.raw(text)),
+    adapt: (tx) => drizzleTransaction(tx, sql),
+    client: db,
+    close: () => db.$client.end(),
+  };
+}
+
+export const TRANSACTION_LIBRARIES = available<(url: string, connections?: number) => Promise<TransactionLibrary>>({
   pg: ['pg', pg],
   'an adapter that returns nothing': [
     'pg',
-    async (url) => ({
-      ...(await pg(url)),
+    async (url, max = 1) => ({
+      ...(await pg(url, max)),
       abortsOthers: true,
       client: undefined,
       adapt: (client: PoolClient) => ({ query: async (text, values) => void (await client.query(text, [...values])) }),
@@ -148,9 +161,9 @@ export const TRANSACTION_LIBRARIES = available<(url: string) => Promise<Transact
   ],
   TypeORM: [
     'typeorm',
-    async (url): Promise<TransactionLibrary<EntityManager>> => {
+    async (url, max = 1): Promise<TransactionLibrary<EntityManager>> => {
       const { DataSource } = await load('typeorm');
-      const source = await new DataSource({ type: 'postgres', url, poolSize: 1 }).initialize();
+      const source = await new DataSource({ type: 'postgres', url, poolSize: max }).initialize();
       return {
         transaction: (work) => source.transaction(work),
         savepoint: (manager, work) => manager.transaction(work),
@@ -163,9 +176,9 @@ export const TRANSACTION_LIBRARIES = available<(url: string) => Promise<Transact
   ],
   Knex: [
     'knex',
-    async (url): Promise<TransactionLibrary<Knex.Transaction>> => {
+    async (url, max = 1): Promise<TransactionLibrary<Knex.Transaction>> => {
       const { knex } = await load('knex');
-      const db = knex({ client: 'pg', connection: url, pool: { min: 0, max: 1 } });
+      const db = knex({ client: 'pg', connection: url, pool: { min: 0, max } });
       return {
         transaction: (work) => db.transaction(work),
         savepoint: (trx, work) => trx.transaction(work),
@@ -178,26 +191,25 @@ export const TRANSACTION_LIBRARIES = available<(url: string) => Promise<Transact
   ],
   Drizzle: [
     'drizzle-orm',
-    async (url): Promise<TransactionLibrary<NodePgDatabase>> => {
-      const { sql } = await load('drizzle-orm');
+    async (url, max = 1): Promise<TransactionLibrary<NodePgDatabase>> => {
       const { drizzle } = await load('drizzle-orm/node-postgres');
-      const db = drizzle(await poolOfOne(url));
-      return {
-        transaction: (work) => db.transaction(work),
-        savepoint: (tx, work) => tx.transaction(work),
-        run: (tx, text) => tx.execute(sql.raw(text)),
-        adapt: (tx) => drizzleTransaction(tx, sql),
-        client: db,
-        close: () => db.$client.end(),
-      };
+      return drizzleOf(drizzle(await poolOf(url, max)));
+    },
+  ],
+  'Drizzle on postgres.js': [
+    'postgres',
+    async (url, max = 1): Promise<TransactionLibrary<NodePgDatabase>> => {
+      const { default: postgres } = await load('postgres');
+      const { drizzle } = await load('drizzle-orm/postgres-js');
+      return drizzleOf(drizzle(postgres(url, { max })));
     },
   ],
   MikroORM: [
     '@mikro-orm/postgresql',
-    async (url): Promise<TransactionLibrary<MikroOrmManager>> => {
+    async (url, max = 1): Promise<TransactionLibrary<MikroOrmManager>> => {
       const { MikroORM } = await load('@mikro-orm/postgresql');
       const discovery = { warnWhenNoEntities: false };
-      const orm = await MikroORM.init({ clientUrl: url, entities: [], discovery, pool: { min: 0, max: 1 } });
+      const orm = await MikroORM.init({ clientUrl: url, entities: [], discovery, pool: { min: 0, max } });
       return {
         transaction: (work) => orm.em.fork().transactional(work),
         savepoint: (em, work) => em.transactional(work),
@@ -208,13 +220,13 @@ export const TRANSACTION_LIBRARIES = available<(url: string) => Promise<Transact
       };
     },
   ],
-  Kysely: ['kysely', async (url) => (await kysely(url, 'kysely')).library],
-  "Kysely 0.28's startTransaction": ['kysely-0.28', (url) => controlledKysely(url, 'kysely-0.28')],
+  Kysely: ['kysely', async (url, max = 1) => (await kysely(url, 'kysely', max)).library],
+  "Kysely 0.28's startTransaction": ['kysely-0.28', (url, max = 1) => controlledKysely(url, 'kysely-0.28', max)],
   Sequelize: [
     'sequelize',
-    async (url): Promise<TransactionLibrary<Transaction>> => {
+    async (url, max = 1): Promise<TransactionLibrary<Transaction>> => {
       const { Sequelize } = await load('sequelize');
-      const sequelize = new Sequelize(url, { logging: false, pool: { max: 1 } });
+      const sequelize = new Sequelize(url, { logging: false, pool: { max } });
       return {
         transaction: (work) => sequelize.transaction(work),
         savepoint: (transaction, work) => sequelize.transaction({ transaction }, work),
@@ -227,8 +239,8 @@ export const TRANSACTION_LIBRARIES = available<(url: string) => Promise<Transact
   ],
   Prisma: [
     'prisma',
-    async (url): Promise<TransactionLibrary<PrismaClient>> => {
-      const generated = await generate(url, { max: 1 });
+    async (url, max = 1): Promise<TransactionLibrary<PrismaClient>> => {
+      const generated = await generate(url, { max });
       const run = (tx: PrismaClient, text: string) => tx.$executeRawUnsafe(text);
       return {
         transaction: (work) => generated.client.$transaction(work, { maxWait: HANG_MS, timeout: HANG_MS }),
@@ -249,8 +261,8 @@ export const TRANSACTION_LIBRARIES = available<(url: string) => Promise<Transact
   ],
   'Prisma 8': [
     '@prisma/orm-postgres',
-    async (url) => {
-      const db = await openPrisma8(url, { max: 1 });
+    async (url, max = 1) => {
+      const db = await openPrisma8(url, { max });
       return {
         transaction: (work) => db.transaction(work),
         savepoint: (tx, work) => tx.transaction(work),

@@ -153,7 +153,12 @@ const JOINED_WRITES = {
 };
 const ALL_WRITES: Record<string, Writer> = { ...WRITES, ...JOINED_WRITES };
 /** A joined call sends the statements of an explicit one, so its slow races run through two kinds of handle only. */
-const RACES_JOINED = ['pg', 'Prisma'];
+const RACED_WRITES: Record<string, Record<string, Writer>> = {
+  pg: ALL_WRITES,
+  Prisma: ALL_WRITES,
+  // Each statement that this driver abandons costs a wait.
+  'Drizzle on postgres.js': { add: WRITES.add },
+};
 
 const newId = () => `id-${(lastId += 1)}`;
 const DECLINED = new Error('declined');
@@ -287,7 +292,7 @@ describe.each(Object.keys(TRANSACTION_LIBRARIES))('a call through %s', (name) =>
     library = keep(await TRANSACTION_LIBRARIES[name]!(shop.url));
   });
 
-  it.each<[string, Writer]>(Object.entries(RACES_JOINED.includes(name) ? ALL_WRITES : WRITES))(
+  it.each<[string, Writer]>(Object.entries(RACED_WRITES[name] ?? WRITES))(
     `of %s writes in the transaction in which it began, or nowhere (seed ${SEED})`,
     async (writeName, writer) => {
       const delays = sample(integer({ min: 1, max: 30 }), { seed: SEED + name.length * writeName.length });
@@ -334,6 +339,33 @@ describe.each(Object.keys(TRANSACTION_LIBRARIES))('a call through %s', (name) =>
       const unused = await TRANSACTION_LIBRARIES[name]!(shop.url);
       expect(await survivorsOf(unused, rush).finally(() => unused.close())).toEqual([]);
     });
+
+  // The other handles stand for the connection, and show no end.
+  if (!/^(pg|an adapter|Drizzle)/.test(name))
+    it.each(['commit', 'rollback'])(
+      'leaves nothing in the next transaction if it begins after its %s',
+      async (ending) => {
+        for (const isAdaptedLate of [false, true]) {
+          const unused = keep(await TRANSACTION_LIBRARIES[name]!(shop.url));
+          const write = await WRITES.add(newId());
+          let ended: unknown;
+          const work = async (handle: unknown) => {
+            ended = handle;
+            if (!isAdaptedLate) unused.adapt(handle);
+            await unused.run(handle, 'SELECT pg_sleep(0.02)::text');
+            if (ending === 'rollback') throw DECLINED;
+          };
+          await unused.transaction(work).catch(unlessDeclined);
+          // Old versions of Kysely do not know of the end either, so the adapter must have seen the handle before it.
+          if (isAdaptedLate && name === 'Kysely' && (await unused.run(ended, 'SELECT 1').then(Boolean, () => false)))
+            continue;
+          await unused.transaction(async () =>
+            expectEnded(await write.call(unused.adapt(ended)).catch((error: unknown) => error)),
+          );
+          expect(await write.isStored()).toBe(false);
+        }
+      },
+    );
 
   it.each(RUSHES)('stores every call if the check passes, with %j', async (rush) => {
     const unused = name.startsWith('Kysely') ? keep(await TRANSACTION_LIBRARIES[name]!(shop.url)) : library;

@@ -115,7 +115,7 @@ export class MarkedTransaction {
 }
 
 /** Prisma returns a count, TypeORM the rows, and the others an object with the rows. */
-function rowCountOf(result: unknown): number | undefined {
+export function rowCountOf(result: unknown): number | undefined {
   if (typeof result === 'number') return result;
   const rows = Array.isArray(result) ? result : (result as { readonly rows?: unknown } | null | undefined)?.rows;
   return Array.isArray(rows) ? rows.length : undefined;

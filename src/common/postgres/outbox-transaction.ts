@@ -1,7 +1,8 @@
 import { InvalidValueError } from '../../core/index.js';
-import { kyselyQuery } from './kysely-queue.js';
+import { kyselyQueryOf } from './kysely-queue.js';
 import { hasMethod, hasMethodOf, type Library } from './libraries.js';
 import { CALL_OUTLIVED, NoTransactionError, wrongHandle } from './no-transaction.js';
+import { type PostgresJsTransaction, unlessAbandoned } from './postgres-js-queue.js';
 import { type Prisma8Transaction, prisma8Statement } from './prisma-8.js';
 import { templateOf } from './sql-template.js';
 
@@ -21,7 +22,7 @@ export interface OutboxTransaction {
    * transaction fails on the server, which also aborts the transaction that the connection has open by then.
    */
   query(text: string, values: readonly AppendValue[]): Promise<unknown>;
-  /** @internal False for a library's ordinary client. It is a guess from the handle, which serves only a warning. */
+  /** @internal False for a library's ordinary client, and after the end if the handle shows that. True is a guess. */
   isOpen?(): boolean;
 }
 
@@ -99,7 +100,9 @@ export function knexTransaction(transaction: KnexTransaction): OutboxTransaction
   return {
     // Knex numbers parameters itself. Each appears in the SQL once and in order.
     query: (text, values) => startNow(() => transaction.raw(text.replaceAll(/\$\d+/g, '?'), [...values] as never)),
-    isOpen: () => fieldOf(transaction, 'isTransaction') === true,
+    isOpen: () =>
+      fieldOf(transaction, 'isTransaction') === true &&
+      (transaction as { isCompleted?(): boolean }).isCompleted?.() !== true,
   };
 }
 
@@ -116,17 +119,14 @@ export function mikroOrmTransaction(entityManager: MikroOrmEntityManager): Outbo
   const expected = 'the entity manager that em.transactional(…) passes to its callback';
   if (!hasMethod(entityManager, 'getTransactionContext'))
     return failing(() => wrongHandle('mikroOrmTransaction', entityManager, expected));
-  return {
-    query: async (text, values) => {
-      // MikroORM's execute() inlines values into the SQL. The transaction of Knex (6) or Kysely (7) binds them.
-      const context = entityManager.getTransactionContext();
-      if (hasMethod(context, 'raw')) return knexTransaction(context as KnexTransaction).query(text, values);
-      if (hasMethod(context, 'withoutPlugins'))
-        return kyselyTransaction(context as KyselyTransaction).query(text, values);
-      throw new NoTransactionError(`the entity manager is outside a transaction; pass ${expected}`);
-    },
-    isOpen: () => Boolean(entityManager.getTransactionContext()),
+  // MikroORM's execute() inlines values into the SQL. The transaction of Knex (6) or Kysely (7) binds them.
+  const inner = (): OutboxTransaction => {
+    const context = entityManager.getTransactionContext();
+    if (hasMethod(context, 'raw')) return knexTransaction(context as KnexTransaction);
+    if (hasMethod(context, 'withoutPlugins')) return kyselyTransaction(context as KyselyTransaction);
+    return failing(() => new NoTransactionError(`the entity manager is outside a transaction; pass ${expected}`));
   };
+  return { query: async (text, values) => inner().query(text, values), isOpen: () => inner().isOpen?.() === true };
 }
 
 /** The client that an interactive transaction of Prisma 6 or 7 passes to its callback. */
@@ -214,9 +214,13 @@ export function drizzleTransaction<Query>(
           'must be the export sql of drizzle-orm',
         ),
     );
+  const client = fieldOf(fieldOf(transaction, 'session'), 'client');
   return {
     query: async (text, values) => {
-      return startNow(() => transaction.execute(sql(templateOf(text), ...values.map((value) => sql.param(value)))));
+      const statement = startNow(() =>
+        transaction.execute(sql(templateOf(text), ...values.map((value) => sql.param(value)))),
+      );
+      return hasMethod(client, 'savepoint') ? unlessAbandoned(client as PostgresJsTransaction, statement) : statement;
     },
     isOpen: () => hasMethod(transaction, 'rollback'),
   };
@@ -231,10 +235,10 @@ export interface KyselyTransaction {
 export function kyselyTransaction(transaction: KyselyTransaction): OutboxTransaction {
   if (!hasMethod(transaction, 'withoutPlugins'))
     return failing(() => wrongHandle('kyselyTransaction', transaction, 'the trx of db.transaction().execute(…)'));
-  // A plugin could rewrite the rows.
+  const is = (name: string): boolean => fieldOf(transaction, name) === true;
   return {
-    query: async (text, values) => kyselyQuery(transaction.withoutPlugins(), text, values),
-    isOpen: () => fieldOf(transaction, 'isTransaction') === true,
+    query: kyselyQueryOf(transaction),
+    isOpen: () => is('isTransaction') && !is('isCommitted') && !is('isRolledBack'),
   };
 }
 
@@ -271,6 +275,9 @@ export function sequelizeTransaction(handle: SequelizeTransaction | SequelizeIns
   return {
     query: async (text, values) =>
       sequelize.query(text, { ...SEQUELIZE_QUERY, bind: [...values], transaction } as never),
-    isOpen: () => Boolean(transaction ?? namespace?.get('transaction')),
+    isOpen: () => {
+      const used = transaction ?? namespace?.get('transaction');
+      return Boolean(used) && fieldOf(used, 'finished') === undefined;
+    },
   };
 }
