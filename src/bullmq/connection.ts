@@ -49,7 +49,7 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   const prefix = owner.prefix ?? DEFAULT_PREFIX;
   const isWorker = kind.withBlockingConnection === true;
   const { caller } = settings;
-  if (caller !== undefined) wrapPlainAdds();
+  wrapPlainAdds();
   // These may throw, so they come before the session, which would stay open. A job's timeout includes its `restore`.
   if (isWorker && caller?.context !== undefined) restoreContextIn(this, caller.context);
   const supervisor = isWorker ? AttemptSupervisor.ifNeeded(this, name, owner) : undefined;

@@ -35,9 +35,9 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
     return addInTransaction(this.session, producer, transaction, add);
   }
 
-  /** @internal @returns undefined if the adds of this connection take nothing from their caller */
+  /** @internal @returns undefined if the call takes nothing from its caller */
   runPlainAdd(add: PlainAdd): Promise<unknown> | undefined {
-    return this.session.caller && runPlainAdd(this.session, add);
+    return runPlainAdd(this.session, add);
   }
 
   #callForAdd(): QueueCall {

@@ -1,12 +1,12 @@
 import * as bullmq from 'bullmq';
 import type { FlowJob } from 'bullmq';
-import { captureContext, type ContextValues, joinFailure, transactionToJoin } from '../core/index.js';
+import { captureContext, type ContextValues, joinFailure, mayJoin, plainCall, rejecting } from '../core/index.js';
 import { entryWithContext, optionsWithContext } from './job-context.js';
 import type { Session } from './session.js';
 import { addInTransaction, isAddingInTransaction } from './transaction-context.js';
 
 /*
- * Under `MmmqModule`, a plain `add` takes the transaction and the context from its caller. It must do so before its
+ * A plain `add` can take a transaction and a context from the code that calls it. It must do so before its
  * first `await`, or a rollback could come first, and the job would be stored directly. A flow reaches the backend only
  * later, and BullMQ does not show a `FlowProducer` to its backend factory. So BullMQ's four methods are wrapped. For
  * any other connection, a wrapper only calls the original.
@@ -61,19 +61,26 @@ function wrap(prototype: object, methods: Readonly<Record<string, WithContext>>)
   }
 }
 
-export async function runPlainAdd(
+/** @returns undefined if the call takes nothing from its caller */
+export function runPlainAdd(
   session: Session,
   { producer, method, args, withContext }: PlainAdd,
-): Promise<unknown> {
+): Promise<unknown> | undefined {
   const { context, joinsTransaction } = session.caller ?? {};
-  const given = context === undefined ? args : withContext(args, captureContext(context));
+  const current = joinsTransaction === true ? session.currentTransaction : undefined;
   // The transaction that was passed to `inTransaction` has precedence.
-  const mayJoin = joinsTransaction === true && !isAddingInTransaction(session);
-  const transaction = mayJoin ? transactionToJoin(session.currentTransaction) : undefined;
-  if (transaction === undefined) return method(...given);
-  try {
-    return await addInTransaction(session, producer, transaction, () => method(...given));
-  } catch (error) {
-    throw joinFailure(error);
-  }
+  const joins = mayJoin(current) && !isAddingInTransaction(session);
+  if (!joins && context === undefined) return undefined;
+  return rejecting(() => {
+    const given = context === undefined ? args : withContext(args, captureContext(context));
+    const add = (): Promise<unknown> => method(...given);
+    if (!joins) return add();
+    return plainCall(current, (transaction) =>
+      transaction === undefined
+        ? add()
+        : addInTransaction(session, producer, transaction, add).catch((error: unknown) =>
+            Promise.reject(joinFailure(error)),
+          ),
+    );
+  });
 }

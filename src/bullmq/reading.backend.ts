@@ -3,6 +3,7 @@ import type { ChildPage, ChildState, ListName } from '../queues/model/index.js';
 import { BaseBackend } from './base.backend.js';
 import { jobJsonOf, listNameOf, schedulerFieldsOf } from './conversions.js';
 import { boundsOf, readInPages, wholeOrInParts } from './paged-reads.js';
+import { missingJobReason } from './transaction-context.js';
 
 type ResultOf<Method extends 'getDependencies' | 'paginate'> = Awaited<ReturnType<IQueueBackend[Method]>>;
 
@@ -41,8 +42,7 @@ export abstract class ReadingBackend extends BaseBackend {
   async isFinished(jobId: string, withValue: boolean = false): Promise<number | [number, string]> {
     const { state, text } = await this.call('getOutcome', this.qualifiedName, String(jobId));
     const { missing, unfinished } = FINISH_STATUS;
-    if (state === undefined)
-      return withValue ? [missing, `Missing key for job ${this.toKey(jobId)}. isFinished`] : missing;
+    if (state === undefined) return withValue ? [missing, missingJobReason(this.session, this.toKey(jobId))] : missing;
     const status = state === 'completed' || state === 'failed' ? FINISH_STATUS[state] : unfinished;
     return withValue ? [status, text ?? 'null'] : status;
   }

@@ -147,6 +147,10 @@ export class Session extends EventEmitter {
     return this.settings.currentTransaction;
   }
 
+  get isOnPostgres(): boolean {
+    return 'postgres' in this.settings.location;
+  }
+
   get caller(): CallerOptions | undefined {
     return this.settings.caller;
   }
@@ -162,7 +166,7 @@ export class Session extends EventEmitter {
       throw new MmmqError(
         ErrorCode.INVALID_VALUE,
         `a transaction needs the connection { postgres }, in its own database, but these jobs use ` +
-          `{ ${'dir' in location ? 'dir' : 'url'} }, so nothing was stored`,
+          `${'dir' in location ? '{ dir }, a directory' : '{ url }'}, so nothing was stored`,
       );
     if (this.closing !== undefined) throw closedError();
     if (typeof transaction?.query !== 'function')

@@ -2,7 +2,14 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { EventEmitter } from 'node:events';
 import * as bullmq from 'bullmq';
 import type { OutboxTransaction } from '../common/postgres/index.js';
-import { missedTransactionWarning, missesTransaction, withoutTransaction } from '../core/index.js';
+import {
+  ErrorCode,
+  missedTransactionWarning,
+  missesTransaction,
+  MmmqError,
+  openTransaction,
+  withoutTransaction,
+} from '../core/index.js';
 import type { QueueCall } from '../queues/model/index.js';
 import type { Session } from './session.js';
 
@@ -23,6 +30,8 @@ const contexts = new AsyncLocalStorage<Context | undefined>();
 const separated = new WeakSet<object>();
 /** The `currentTransaction` functions whose connections have logged their warning. */
 const warned = new WeakSet<object>();
+/** The sessions that have added a job in a transaction. */
+const joinedSessions = new WeakSet<Session>();
 
 /** Runs a method of the producer, and stores the jobs that it adds in the transaction. */
 export async function addInTransaction<Result>(
@@ -34,6 +43,7 @@ export async function addInTransaction<Result>(
   const marked = session.mark(transaction);
   // Jobs in memory are stored directly, but this add has not missed its transaction.
   if (marked === undefined) return withoutTransaction(add);
+  joinedSessions.add(session);
   const addsOnce = hasOnlyBullmqMethods(producer);
   if (!addsOnce) {
     marked.allowSeveralWrites();
@@ -71,6 +81,38 @@ export function warnOfMissedTransaction({ currentTransaction: current, caller }:
   if (warned.has(current) || !missesTransaction(current)) return;
   warned.add(current);
   console.warn(`[mmmq] ${missedTransactionWarning('add', 'inTransaction(queue).add')}`);
+}
+
+/**
+ * A job cannot wait for a child that is not committed, and would continue as if that child had finished.
+ * @returns undefined if the caller has no transaction to check
+ */
+export function checkChildrenCommitted(session: Session, queue: string, id: string): Promise<void> | undefined {
+  const transaction = session.isOnPostgres ? openTransaction(session.currentTransaction) : undefined;
+  if (transaction === undefined) return undefined;
+  return session.transactions().then(async (transactions) => {
+    if (!(await transactions.hasAddedChild(transaction, queue, id))) return;
+    throw new MmmqError(
+      ErrorCode.OPERATION_REJECTED,
+      `job ${id} cannot wait for a child that was added in the open transaction, because the child exists only ` +
+        'after the commit; call moveToWaitingChildren after the transaction',
+    );
+  });
+}
+
+/** Why `waitUntilFinished` finds no job. */
+export function missingJobReason(session: Session, key: string): string {
+  const ofBullmq = `Missing key for job ${key}. isFinished`;
+  if (!joinedSessions.has(session)) return ofBullmq;
+  if (openTransaction(session.currentTransaction) !== undefined)
+    return (
+      `job ${key} does not exist; a job that was added in the open transaction exists only after the commit, so ` +
+      'call waitUntilFinished after the transaction'
+    );
+  return (
+    `${ofBullmq}. If the job was added in a transaction, that is still open or has rolled back, or the job was ` +
+    'dropped as a duplicate after the commit'
+  );
 }
 
 /** An application's own `add` may add several jobs, or try again after an error. */

@@ -1,6 +1,13 @@
 import type { Job } from 'bullmq';
 import type { OutboxTransaction } from '../common/postgres/index.js';
-import { currentTransactionOf, InvalidValueError, isTransaction } from '../core/index.js';
+import {
+  callWithHandle,
+  callWithoutHandle,
+  currentTransactionOf,
+  InvalidValueError,
+  isTransaction,
+  rejecting,
+} from '../core/index.js';
 import { backendOf, type MmmqQueue } from './extensions.js';
 
 const OWNER = 'mmmqConnection';
@@ -34,10 +41,12 @@ export function inTransaction(producer: JobProducer, ...given: [] | [OutboxTrans
   const backend = backendOf(producer, 'inTransaction');
   if (typeof producer.add !== 'function')
     throw new InvalidValueError('the first argument of inTransaction', undefined, 'must be a Queue or a FlowProducer');
-  const run = async (add: () => Promise<unknown>): Promise<unknown> => {
+  const run = (add: () => Promise<unknown>): Promise<unknown> => {
     // A handle that is undefined by mistake must not select another transaction, so only a missing argument does.
-    const transaction = given.length === 0 ? currentTransactionOf(backend.currentTransaction, OWNER) : given[0];
-    return backend.inTransaction(producer, transaction, add);
+    if (given.length !== 0) return callWithHandle(given[0], () => backend.inTransaction(producer, given[0], add));
+    return callWithoutHandle(backend.currentTransaction, (current) =>
+      backend.inTransaction(producer, currentTransactionOf(current, OWNER), add),
+    );
   };
   return {
     add: (...args: never[]) => run(() => producer.add(...args)),
@@ -60,17 +69,25 @@ export function completeInTransaction<Result>(
   transaction: OutboxTransaction,
   result?: Result,
 ): Promise<void>;
-export async function completeInTransaction(job: Job, ...rest: unknown[]): Promise<void> {
+export function completeInTransaction(job: Job, ...rest: unknown[]): Promise<void> {
+  return rejecting(() => complete(job, rest));
+}
+
+function complete(job: Job, rest: readonly unknown[]): Promise<void> {
   const owner = (job as unknown as { queue?: MmmqQueue } | undefined)?.queue;
   if (owner === undefined || typeof job.token !== 'string') {
     const rule = 'must be the job that a processor has received; a sandboxed processor has only a copy';
     throw new InvalidValueError('the first argument of completeInTransaction', undefined, rule);
   }
   const backend = backendOf(owner, 'completeInTransaction');
-  const current = backend.currentTransaction;
+  const [first, second] = rest;
+  const withHandle = (): Promise<void> => backend.completeInTransaction(job, first as OutboxTransaction, second);
   // A result is JSON, so it has no method `query`.
-  const isResultOnly = rest.length === 1 && current !== undefined && !isTransaction(rest[0]);
-  const [transaction, result] =
-    rest.length === 0 || isResultOnly ? [currentTransactionOf(current, OWNER), ...rest] : rest;
-  await backend.completeInTransaction(job, transaction as OutboxTransaction, result);
+  if (rest.length > 1 || isTransaction(first)) return callWithHandle(first, withHandle);
+  return callWithoutHandle(backend.currentTransaction, (current) =>
+    // If nothing supplies a transaction, the argument was meant as one.
+    current === undefined && rest.length === 1
+      ? withHandle()
+      : backend.completeInTransaction(job, currentTransactionOf(current, OWNER), first),
+  );
 }

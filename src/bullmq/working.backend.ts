@@ -30,6 +30,7 @@ import { asBullmqError, isMissingLock } from './errors.js';
 import { FreeSlots } from './free-slots.js';
 import { sendFailure } from './long-failures.js';
 import { ReadingBackend } from './reading.backend.js';
+import { checkChildrenCommitted } from './transaction-context.js';
 import type { Session } from './session.js';
 
 /** The options of the BullMQ object that owns a backend. Only a worker has more than a prefix. */
@@ -228,9 +229,11 @@ export abstract class WorkingBackend extends ReadingBackend {
   }
 
   moveToWaitingChildren(jobId: string, token: string, { child }: MoveToWaitingChildrenOpts = {}): Promise<boolean> {
-    return this.call('waitForChildren', this.qualifiedName, jobId, token, child && `${child.queue}:${child.id}`).catch(
-      asBullmqError({ command: 'moveToWaitingChildren', state: 'active' }),
-    );
+    const move = (): Promise<boolean> =>
+      this.call('waitForChildren', this.qualifiedName, jobId, token, child && `${child.queue}:${child.id}`).catch(
+        asBullmqError({ command: 'moveToWaitingChildren', state: 'active' }),
+      );
+    return checkChildrenCommitted(this.session, this.qualifiedName, jobId)?.then(move) ?? move();
   }
 
   async extendLock(jobId: string, token: string, duration: number): Promise<number> {

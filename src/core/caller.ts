@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { ContextOptions } from './caller-context.js';
-import { checkedTransaction, isTransaction, TRANSACTION_ENDED } from './current-transaction.js';
+import { isTransaction, TRANSACTION_ENDED } from './current-transaction.js';
 import { MmmqError } from './mmmq.error.js';
 import type { StagingTransaction } from './staging.port.js';
 
@@ -26,7 +26,7 @@ type Current<Transaction> = () => Transaction | undefined;
 
 const OPT_OUTS: unique symbol = Symbol.for('mmmq.without-transaction');
 /** Shared by both builds, because the application may import {@link withoutTransaction} from the other one. */
-const shared = globalThis as { [OPT_OUTS]?: AsyncLocalStorage<true> };
+const shared = globalThis as { [OPT_OUTS]?: AsyncLocalStorage<boolean> };
 
 /**
  * Runs work whose `produce` and `add` calls do not join the current transaction. They store immediately, and stay
@@ -39,19 +39,14 @@ export function withoutTransaction<Result>(work: () => Result): Result {
   return shared[OPT_OUTS].run(true, work);
 }
 
-function hasOptedOut(): boolean {
+export function hasOptedOut(): boolean {
   return shared[OPT_OUTS]?.getStore() === true;
 }
 
-/**
- * The transaction that a plain call joins, if any. Read it before the call awaits anything.
- * @throws {MmmqError} if `currentTransaction` returns something else; or what it throws
- */
-export function transactionToJoin<Transaction extends StagingTransaction>(
-  current: Current<Transaction> | undefined,
-): Transaction | undefined {
-  const transaction = hasOptedOut() ? undefined : current?.();
-  return transaction === undefined || transaction === null ? undefined : checkedTransaction(transaction, 'MmmqModule');
+/** Undoes a {@link withoutTransaction} around the caller. */
+export function withoutOptOut<Result>(work: () => Result): Result {
+  const optOuts = shared[OPT_OUTS];
+  return optOuts === undefined ? work() : optOuts.run(false, work);
 }
 
 /** Adds the remedy for a likely mistake: a `currentTransaction` that also returns its library's ordinary client. */

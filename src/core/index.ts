@@ -144,8 +144,19 @@ export {
   joinFailure,
   missedTransactionWarning,
   missesTransaction,
-  transactionToJoin,
   type WithCaller,
   withoutTransaction,
 } from './caller.js';
+export {
+  callerTransaction,
+  callWithHandle,
+  callWithoutHandle,
+  mayJoin,
+  openTransaction,
+  plainCall,
+  rejecting,
+  requireForCommit,
+} from './joined-calls.js';
+export { trackTransactions, withTransaction } from './tracked-transactions.js';
+export { TransactionScope } from './transaction-scope.js';
 export { LISTENER_DECLARATIONS, LISTENER_RECEIVER } from './listener-marks.js';

@@ -3,7 +3,7 @@ import type { Engine, Membership } from './engine.port.js';
 /** An application's open transaction. The adapters in common/postgres implement it. */
 export interface StagingTransaction {
   query(text: string, values: readonly string[]): Promise<unknown>;
-  /** @internal False for a library's ordinary client. It is a guess from the handle, which serves only a warning. */
+  /** @internal False for a library's ordinary client, and after the end if the handle shows that. True is a guess. */
   isOpen?(): boolean;
 }
 

@@ -67,8 +67,14 @@ export class InboxDatabase {
     return this.transactions.hidesWarnings === true;
   }
 
-  transaction<Result>(work: (sql: Sql, transaction: unknown) => Promise<Result>, last?: string): Promise<Result> {
-    return this.transactions.run((transaction, query) => work(this.sqlOf(query), transaction), last);
+  transaction<Result>(
+    work: (sql: Sql, transaction: unknown, command: InboxQuery) => Promise<Result>,
+    last?: string,
+  ): Promise<Result> {
+    return this.transactions.run(
+      (transaction, query, command = query) => work(this.sqlOf(query), transaction, command),
+      last,
+    );
   }
 
   /** @throws {InboxDatabaseError} if a migration is missing; any other error means that the check could not be made */

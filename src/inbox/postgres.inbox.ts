@@ -1,6 +1,6 @@
 import { safeCommitSettings, serverErrorOf, SqlState } from '../common/postgres/index.js';
 import type { InboxClaim, InboxConsumer, InboxPort, InboxResult } from '../consumer/index.js';
-import { ErrorCode, MmmqError, settingsError } from '../core/index.js';
+import { ErrorCode, MmmqError, settingsError, TransactionScope } from '../core/index.js';
 import { awaitStandbys, confirmCommit } from './commit-confirmation.js';
 import { guarded } from './guarded-transaction.js';
 import { databaseProblem, type InboxDatabase, type Sql } from './inbox.database.js';
@@ -96,8 +96,9 @@ export class PostgresInbox implements InboxPort {
     let isClaimed = false;
     let failure: { readonly error: unknown; readonly isOutage: boolean } | undefined;
     let openMs = 0;
+    let scope: TransactionScope | undefined;
     try {
-      return await this.database.transaction(async (sql, transaction) => {
+      const committed = await this.database.transaction(async (sql, transaction, query) => {
         const startMs = performance.now();
         const result = RESULTS[await this.claim(sql, claim)];
         isClaimed = true;
@@ -107,10 +108,13 @@ export class PostgresInbox implements InboxPort {
         try {
           // The waits for a connection and for another claim may have been long.
           signal.throwIfAborted();
-          await work(handle).finally(() => {
-            end();
-            openMs = performance.now() - startMs;
-          });
+          scope = new TransactionScope({ kind: 'inbox', transaction: { query } });
+          await scope.run(() =>
+            work(handle).finally(() => {
+              end();
+              openMs = performance.now() - startMs;
+            }),
+          );
         } catch (error) {
           // The listener may call other services and databases, whose failures are its own.
           failure = { error, isOutage: looksLikeOutage(error) && (await hasEndedTransaction(error, sql)) };
@@ -118,7 +122,10 @@ export class PostgresInbox implements InboxPort {
         }
         return result;
       }, this.confirmation);
+      scope?.end(true);
+      return committed;
     } catch (thrown) {
+      scope?.end(false);
       // A failed rollback must not hide the listener's error.
       const error = failure === undefined ? thrown : failure.error;
       if (error instanceof MmmqError && isVerdict(error)) throw error;

@@ -7,8 +7,8 @@ import {
   joinFailure,
   missedTransactionWarning,
   missesTransaction,
+  plainCall,
   type StagingTransaction,
-  transactionToJoin,
 } from '../core/index.js';
 import type { JoinedTransaction, ProducerCaller } from '../producer/index.js';
 
@@ -21,13 +21,18 @@ export function producerCaller(
   publisher: TransactionalPublisher,
 ): ProducerCaller {
   const headers: ProducerCaller['headers'] = context && ((given) => headersWithContext(given, context));
-  if (current === undefined) return { headers };
-  return { headers, transaction: joinsTransaction ? () => joined(current, publisher) : warningOnce(current) };
+  const warn = current === undefined || joinsTransaction ? undefined : warningOnce(current);
+  const join: ProducerCaller['join'] = (send, errorIn) => {
+    const run = (transaction: StagingTransaction | undefined): ReturnType<typeof send> => {
+      if (transaction === undefined) warn?.();
+      return send(transaction && joined(transaction, publisher));
+    };
+    return plainCall(joinsTransaction ? current : undefined, run, errorIn);
+  };
+  return { headers, join };
 }
 
-function joined(current: Current, publisher: TransactionalPublisher): JoinedTransaction | undefined {
-  const transaction = transactionToJoin(current);
-  if (transaction === undefined) return undefined;
+function joined(transaction: StagingTransaction, publisher: TransactionalPublisher): JoinedTransaction {
   return {
     check: (message) => publisher.checkSerialized(message),
     write: (messages) =>
@@ -35,7 +40,7 @@ function joined(current: Current, publisher: TransactionalPublisher): JoinedTran
   };
 }
 
-function warningOnce(current: Current): () => undefined {
+function warningOnce(current: Current): () => void {
   let hasWarned = false;
   return () => {
     if (hasWarned || !missesTransaction(current)) return;

@@ -78,8 +78,14 @@ export interface ProducerOptions {
 export interface ProducerCaller {
   /** Returns a message's headers with the caller's context. */
   readonly headers?: ((given: MessageDetails['headers']) => MessageDetails['headers']) | undefined;
-  /** Returns the transaction that the call joins, if any. */
-  readonly transaction?: (() => JoinedTransaction | undefined) | undefined;
+  /**
+   * Runs the call with the transaction that it joins, if any. It may first wait for the outcome of one.
+   * @param errorIn finds a failure that the call returns and does not throw
+   */
+  readonly join?: <Result>(
+    send: (transaction: JoinedTransaction | undefined) => Promise<Result>,
+    errorIn?: (result: Result) => unknown,
+  ) => Promise<Result>;
 }
 
 /** `warn` sends the message and logs once per topic. `refuse` rejects it with `ProduceRefusedError`. */

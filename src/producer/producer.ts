@@ -11,6 +11,7 @@ import {
   SafeObserver,
 } from '../common/telemetry/index.js';
 import { type ContentSchema, isTypedTopic, type NotInferred, type TypedTopic } from '../common/typed-topic/index.js';
+import { rejecting } from '../core/index.js';
 import type { BrokerCheck } from './broker-check.js';
 import { Canceller } from './canceller.js';
 import { ContentCheck } from './content-check.js';
@@ -141,7 +142,7 @@ export class Producer {
   }
 
   /**
-   * Publishes a message. Under `MmmqModule`, it joins the transaction that `currentTransaction` returns.
+   * Publishes a message. Under `MmmqModule`, it joins the transaction of `currentTransaction` or `withTransaction`.
    * @param topic a name, or a topic of `defineTopic`, whose type and schema then apply to the content
    * @param content any JSON value except null (serialized immediately), or `rawJson(bytes)`
    * @returns the broker's acknowledgement, or a receipt that the message is durable in the spool but not acknowledged
@@ -174,14 +175,7 @@ export class Producer {
     options: ProduceOptions & DelayOptions = {},
   ): Promise<Receipt | DelayedReceipt> {
     this.deps.optionChecks.produce.check(options);
-    try {
-      const joined = this.join();
-      const receipt = this.send(topic, content, options, joined);
-      joined?.write();
-      return receipt;
-    } catch (error) {
-      return Promise.reject(error as Error);
-    }
+    return this.join((joined) => this.send(topic, content, options, joined));
   }
 
   /**
@@ -197,41 +191,47 @@ export class Producer {
     options?: ProduceBatchOptions,
   ): Promise<readonly ProduceResult<Receipt | DelayedReceipt>[]>;
   produceBatch(messages: readonly ProduceMessage[], options?: ProduceBatchOptions): Promise<readonly ProduceResult[]>;
-  async produceBatch(
+  produceBatch(
     messages: readonly (TypedProduceMessage & DelayOptions)[],
     options: ProduceBatchOptions = {},
+  ): Promise<readonly ProduceResult<Receipt | DelayedReceipt>[]> {
+    return rejecting(() => this.sendBatch(messages, options));
+  }
+
+  private sendBatch(
+    messages: readonly (TypedProduceMessage & DelayOptions)[],
+    options: ProduceBatchOptions,
   ): Promise<readonly ProduceResult<Receipt | DelayedReceipt>[]> {
     const { signal } = options;
     const { batch, batchMessage } = this.deps.optionChecks;
     batch.check(options);
     for (const message of messages) batchMessage.check(message);
-    const joined = this.join();
-    const results = Promise.all(
-      messages.map(({ topic, content, id, key, headers, deliverAt, delayMs, ttlMs, traceparent, tracestate }) =>
-        // An object literal, because V8 gives each spread copy a new shape.
-        this.send(
-          topic,
-          content,
-          {
-            id,
-            key,
-            headers,
-            deliverAt,
-            delayMs,
-            ttlMs,
-            traceparent,
-            tracestate,
-            signal,
-          } satisfies AllBatchOptions,
-          joined,
-        ).then(
-          (receipt) => ({ receipt }),
-          (error: unknown) => ({ error }),
+    const sendAll = (joined: JoinedMessages | undefined): Promise<ProduceResult<Receipt | DelayedReceipt>[]> =>
+      Promise.all(
+        messages.map(({ topic, content, id, key, headers, deliverAt, delayMs, ttlMs, traceparent, tracestate }) =>
+          // An object literal, because V8 gives each spread copy a new shape.
+          this.send(
+            topic,
+            content,
+            {
+              id,
+              key,
+              headers,
+              deliverAt,
+              delayMs,
+              ttlMs,
+              traceparent,
+              tracestate,
+              signal,
+            } satisfies AllBatchOptions,
+            joined,
+          ).then(
+            (receipt) => ({ receipt }),
+            (error: unknown) => ({ error }),
+          ),
         ),
-      ),
-    );
-    joined?.write();
-    return results;
+      );
+    return this.join(sendAll, (results) => results.find((result) => 'error' in result)?.error);
   }
 
   /**
@@ -261,9 +261,18 @@ export class Producer {
     return (this.closing ??= this.shutDown());
   }
 
-  private join(): JoinedMessages | undefined {
-    const transaction = this.deps.caller.transaction?.();
-    return transaction && new JoinedMessages(transaction);
+  private join<Result>(
+    send: (joined: JoinedMessages | undefined) => Promise<Result>,
+    errorIn?: (result: Result) => unknown,
+  ): Promise<Result> {
+    const { join } = this.deps.caller;
+    if (join === undefined) return send(undefined);
+    return join((transaction) => {
+      const joined = transaction && new JoinedMessages(transaction);
+      const result = send(joined);
+      joined?.write();
+      return result;
+    }, errorIn);
   }
 
   private send(

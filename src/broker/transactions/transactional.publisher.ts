@@ -7,6 +7,8 @@ import {
 } from '@nestjs/common';
 import { activeTrace, type ActiveTrace, inMessageSpan, isTraced } from '../../common/telemetry/index.js';
 import {
+  callWithHandle,
+  callWithoutHandle,
   type CommittedMessage,
   currentTransactionOf,
   ENGINE,
@@ -102,9 +104,11 @@ export class TransactionalPublisher implements OnModuleInit, OnApplicationBootst
   ): Promise<StagedReceipt>;
   // Mocking libraries see only the last signature, so it is one without a type parameter.
   publish(transaction: StagingTransaction, draft: MessageDraft): Promise<StagedReceipt>;
-  async publish(...call: Call<TypedMessageDraft>): Promise<StagedReceipt> {
-    const receipts = call.length === 1 ? this.publishAll([call[0]]) : this.publishAll(call[0], [call[1]]);
-    return (await receipts)[0] as StagedReceipt;
+  publish(...call: Call<TypedMessageDraft>): Promise<StagedReceipt> {
+    return this.inTransactionOf(
+      call,
+      async (transaction, draft) => (await this.stage(transaction, [draft]))[0] as StagedReceipt,
+    );
   }
 
   /** Like {@link publish}, for several messages with one insert. If one is invalid, none is written. */
@@ -114,10 +118,24 @@ export class TransactionalPublisher implements OnModuleInit, OnApplicationBootst
     drafts: TypedMessageDrafts<Contents>,
   ): Promise<StagedReceipt[]>;
   publishAll(transaction: StagingTransaction, drafts: readonly MessageDraft[]): Promise<StagedReceipt[]>;
-  async publishAll(...call: Call<readonly TypedMessageDraft[]>): Promise<StagedReceipt[]> {
+  publishAll(...call: Call<readonly TypedMessageDraft[]>): Promise<StagedReceipt[]> {
+    return this.inTransactionOf(call, (transaction, drafts) => this.stage(transaction, drafts));
+  }
+
+  private inTransactionOf<Drafts, Result>(
+    call: Call<Drafts>,
+    stage: (transaction: StagingTransaction, drafts: Drafts) => Promise<Result>,
+  ): Promise<Result> {
+    if (call.length !== 1) return callWithHandle(call[0], () => stage(...call));
+    return callWithoutHandle(this.settings.currentTransaction, (current) => {
+      // A wrong engine is reported before a missing transaction.
+      this.staging();
+      return stage(currentTransactionOf(current, OWNERS), call[0]);
+    });
+  }
+
+  private async stage(transaction: StagingTransaction, drafts: readonly TypedMessageDraft[]): Promise<StagedReceipt[]> {
     const staging = this.staging();
-    const [transaction, drafts] =
-      call.length === 1 ? [currentTransactionOf(this.settings.currentTransaction, OWNERS), call[0]] : call;
     const { lossyContent, schemaTimeoutMs, headers, onWritten } = this.defaults;
     const defaults = { ...this.activeTrace?.(), lossyContent };
     const messages = drafts
@@ -160,7 +178,9 @@ export class TransactionalPublisher implements OnModuleInit, OnApplicationBootst
   private staging(): Staging {
     const staging = stagingOf(this.engine);
     if (staging !== undefined) return staging;
-    const rule = 'set mmmq.broker.engine (embedded: engine) to postgres, or use mmmq/outbox';
+    const rule =
+      'set mmmq.broker.engine (embedded: engine) to postgres, or use mmmq/outbox. Under MmmqModule, store must be ' +
+      'the PostgreSQL URL of your database, and not a directory';
     throw settingsError(`this engine cannot publish in a transaction; ${rule}`);
   }
 

@@ -15,11 +15,12 @@ export interface InboxTransactions {
   /**
    * Commits if `work` resolves, and rolls back if it rejects. An error of the database must carry its SQLSTATE, on the
    * error or on one of its causes.
-   * @param work gets the library's own handle, which the listener receives
+   * @param work gets the library's own handle, which the listener receives. If `query` cannot read a column of
+   * the type `void`, it also gets a `command` that returns the number of rows.
    * @param lastStatement SQL without parameters to run after `work`; if it fails, nothing is committed
    */
   run<Result>(
-    work: (transaction: unknown, query: InboxQuery) => Promise<Result>,
+    work: (transaction: unknown, query: InboxQuery, command?: InboxQuery) => Promise<Result>,
     lastStatement?: string,
   ): Promise<Result>;
 }

@@ -177,6 +177,7 @@ function prismaClientTransactions(prisma: PrismaSource): InboxTransactions {
     (work) => prisma.$transaction(work, PRISMA_LIMITS),
     // Safe despite the name: the SQL is fixed and the values are bound.
     (transaction) => async (text, values) => transaction.$queryRawUnsafe(text, ...values),
+    (transaction) => prismaTransaction(transaction as never).query,
   );
 }
 
@@ -202,12 +203,15 @@ function transactionsOf<Transaction>(
   commandOf: (transaction: Transaction) => InboxQuery = queryOf,
 ): InboxTransactions {
   return {
-    async run<Result>(work: (transaction: unknown, query: InboxQuery) => Promise<Result>, lastStatement?: string) {
+    async run<Result>(
+      work: (transaction: unknown, query: InboxQuery, command: InboxQuery) => Promise<Result>,
+      lastStatement?: string,
+    ) {
       let finished: { readonly result: Result } | undefined;
       await CommitWatch.around(async (watch) =>
         begin(async (transaction) => {
           watch(await connectionOf(transaction as Handle));
-          const result = await work(transaction, queryOf(transaction));
+          const result = await work(transaction, queryOf(transaction), commandOf(transaction));
           if (lastStatement !== undefined) await commandOf(transaction)(lastStatement, []);
           finished = { result };
         }),

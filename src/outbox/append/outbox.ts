@@ -12,11 +12,13 @@ import type {
   PayloadByVersion,
   UntypedEventDraft,
 } from '../../contracts/index.js';
-import { currentTransactionOf, isTransaction } from '../../core/index.js';
+import { callWithHandle, callWithoutHandle, currentTransactionOf, isTransaction } from '../../core/index.js';
 import type { EventTracing } from '../../publication/index.js';
 import { OutboxDisabledError, OutboxFullError, OutboxTransactionError } from './append.errors.js';
 import { toAppendError, type CommittedHash } from './append.error-mapping.js';
 import { appendText, appendValues, type AppendSettings } from './append.statement.js';
+
+type Call = [EventDetails] | [OutboxTransaction, EventDetails];
 
 /** Identifies an appended event. */
 export interface AppendedEvent {
@@ -85,9 +87,14 @@ export class Outbox {
     draft: EventDraft<Payloads, Latest>,
   ): Promise<AppendedEvent>;
   append(transaction: OutboxTransaction, draft: UntypedEventDraft): Promise<AppendedEvent>;
-  async append(...call: [EventDetails] | [OutboxTransaction, EventDetails]): Promise<AppendedEvent> {
+  append(...call: Call): Promise<AppendedEvent> {
+    if (call.length !== 1) return callWithHandle(call[0], () => this.write(call, undefined));
+    return callWithoutHandle(this.deps?.currentTransaction, (current) => this.write(call, current));
+  }
+
+  private async write(call: Call, currentTransaction: CurrentTransaction | undefined): Promise<AppendedEvent> {
     if (this.deps === undefined) throw new OutboxDisabledError('append');
-    const { encoder, settings, committedHash, rejectionReason, tracing, currentTransaction } = this.deps;
+    const { encoder, settings, committedHash, rejectionReason, tracing } = this.deps;
     try {
       const full = rejectionReason();
       if (full !== undefined) throw new OutboxFullError(full);

@@ -1,3 +1,5 @@
+import { rowCountOf } from '../../common/postgres/marked-transaction.js';
+import type { StagingTransaction } from '../../core/index.js';
 import type { NewJob } from '../model/index.js';
 import type { Question } from './answers.js';
 import { keyOf } from './row.codec.js';
@@ -20,6 +22,16 @@ function linkOf(kind: LinkKind, queue: string, key: string): string {
 /** The link that shows that a job is about to get a child. */
 export function childrenLinkOf(queue: string, id: string): string {
   return linkOf('children', queue, keyOf(id));
+}
+
+/** `job_add_dated` keeps those links in a transaction-local setting, which needs no permission to read. */
+const HAS_ADDED_CHILD = `SELECT 1 AS n
+  WHERE pg_catalog.jsonb_exists(NULLIF(pg_catalog.current_setting('mmmq.parents', true), '')::pg_catalog.jsonb, $1)`;
+
+export async function hasAddedChild(transaction: StagingTransaction, queue: string, id: string): Promise<boolean> {
+  // A transaction that has failed or ended has no child left to commit.
+  const result = await transaction.query(HAS_ADDED_CHILD, [childrenLinkOf(queue, id)]).catch(() => undefined);
+  return rowCountOf(result) === 1;
 }
 
 /** The links that a new job needs. @param job leave out its parent if the same call adds that parent */

@@ -21,6 +21,7 @@ import {
 } from '../model/index.js';
 import { parse } from '../protocol/index.js';
 import { WRITE_INLINE_BYTES } from './answers.js';
+import { hasAddedChild } from './intake-links.js';
 import { IntakeWriter } from './intake-writer.js';
 import type { JobDatabase } from './job-database.js';
 import { keyOf } from './row.codec.js';
@@ -120,6 +121,8 @@ export class Intake implements JobTransactions {
   complete(transaction: MarkedTransaction, attempt: AttemptId, completion: StoredCompletion): Promise<void> {
     return this.#writer.complete(transaction, attempt, completion);
   }
+
+  readonly hasAddedChild: JobTransactions['hasAddedChild'] = hasAddedChild;
 
   /**
    * Stores a call that cannot run until an older version's log has been converted to rows.

@@ -1,0 +1,209 @@
+import { hasOptedOut } from './caller.js';
+import { checkedTransaction, isTransaction, TRANSACTION_ENDED } from './current-transaction.js';
+import { errorMessage } from './error-text.js';
+import { ErrorCode, MmmqError } from './mmmq.error.js';
+import type { StagingTransaction } from './staging.port.js';
+import { scopeContext, type TransactionScope } from './transaction-scope.js';
+
+/*
+ * Decides in which transaction a call writes, and when. Each function must be called before the call awaits anything.
+ * Return its promise unchanged: it knows whether a rejection has been reported through the transaction.
+ */
+
+/** The option `currentTransaction`, if the call reads it. */
+type Current<Transaction> = (() => Transaction | undefined) | undefined;
+
+/** Where the caller is. Without a scope, a transaction is not tracked. */
+interface Position<Transaction> {
+  readonly transaction?: Transaction | undefined;
+  readonly scope?: TransactionScope | undefined;
+  readonly isHook?: boolean | undefined;
+}
+
+interface Call<Transaction, Result> {
+  readonly current: Current<Transaction>;
+  /** Gets undefined if the call joins no transaction. */
+  readonly run: (transaction: Transaction | undefined) => Promise<Result>;
+  /** Finds a failure that the call returns and does not throw. */
+  readonly errorIn?: ((result: Result) => unknown) | undefined;
+}
+
+const ROLLED_BACK =
+  'the transaction in which this code started has rolled back, so nothing was stored; if the call must survive a ' +
+  'rollback, wrap it in withoutTransaction';
+const OUTLIVED =
+  'the transaction in which this code started has ended, so nothing was stored; await the code that makes the call ' +
+  'inside the transaction, or wrap the call in withoutTransaction';
+
+/** Runs a `produce` or an `add`, which joins the caller's transaction if there is one. */
+export function plainCall<Transaction extends StagingTransaction, Result>(
+  current: Current<Transaction>,
+  run: (transaction: Transaction | undefined) => Promise<Result>,
+  errorIn?: (result: Result) => unknown,
+): Promise<Result> {
+  return rejecting(() => {
+    if (!mayJoin(current)) return run(undefined);
+    const position = positionOf(current);
+    if (position.transaction !== undefined) checkedTransaction(position.transaction, 'MmmqModule');
+    return route({ current, run, errorIn }, position);
+  });
+}
+
+/**
+ * Runs a call that needs a transaction, and was given none.
+ * @param run gets what replaces the option `currentTransaction` for this call
+ */
+export function callWithoutHandle<Transaction extends StagingTransaction, Result>(
+  current: Current<Transaction>,
+  run: (current: Current<Transaction>) => Promise<Result>,
+): Promise<Result> {
+  return rejecting(() => {
+    if (scopeContext() === undefined) return run(current);
+    const runIn = (transaction: Transaction | undefined): Promise<Result> =>
+      run(transaction === undefined && current === undefined ? undefined : () => transaction);
+    return route({ current, run: runIn }, positionOf(current));
+  });
+}
+
+/** Runs a call that was given its transaction. A tracked transaction around it waits for it. */
+export function callWithHandle<Result>(handle: unknown, run: () => Promise<Result>): Promise<Result> {
+  const scope = scopeContext()?.scope;
+  // The inbox ends its listener's handle itself.
+  if (scope === undefined || scope.source.kind === 'inbox') return rejecting(run);
+  if (scope.isOpen) return scope.track(run);
+  const hasEnded = scope.source.kind === 'withTransaction' && scope.source.transaction === handle;
+  return hasEnded ? Promise.reject(new MmmqError(ErrorCode.INVALID_VALUE, OUTLIVED)) : rejecting(run);
+}
+
+/** False if a plain call certainly stores directly. It does not call `current`. */
+export function mayJoin(current: Current<StagingTransaction>): boolean {
+  return (current !== undefined || scopeContext() !== undefined) && !hasOptedOut();
+}
+
+/** What a plain call would meet now. `tracked` includes a tracked transaction that has ended. It never throws. */
+export function callerTransaction(current: Current<StagingTransaction>): 'tracked' | 'untracked' | 'none' {
+  const { scope, transaction } = hasOptedOut() ? {} : positionOrNone(current);
+  if (scope !== undefined) return 'tracked';
+  return seemsOpen(transaction) ? 'untracked' : 'none';
+}
+
+/**
+ * For work whose result no caller may see. The caller's tracked transaction waits for it, and fails if it rejects, even
+ * long before the commit. Without an open tracked transaction, this does nothing.
+ */
+export function requireForCommit(current: Current<StagingTransaction>, work: Promise<unknown>): void {
+  let { scope } = hasOptedOut() ? {} : positionOrNone(current);
+  while (scope?.phase === 'committed') scope = scope.parent;
+  if (scope?.isOpen === true) scope.require(work);
+}
+
+/** The caller's transaction if it seems open, also inside `withoutTransaction`. It never throws. */
+export function openTransaction<Transaction extends StagingTransaction>(
+  current: Current<Transaction>,
+): Transaction | undefined {
+  const { scope, transaction } = positionOrNone(current);
+  return scope?.isOpen !== false && seemsOpen(transaction) ? transaction : undefined;
+}
+
+function seemsOpen(transaction: unknown): boolean {
+  return isTransaction(transaction) && transaction.isOpen?.() !== false;
+}
+
+function positionOrNone<Transaction extends StagingTransaction>(current: Current<Transaction>): Position<Transaction> {
+  try {
+    return positionOf(current);
+  } catch {
+    return {};
+  }
+}
+
+function positionOf<Transaction extends StagingTransaction>(current: Current<Transaction>): Position<Transaction> {
+  const { scope, isHook } = scopeContext() ?? {};
+  const source = scope?.source;
+  if (source?.kind === 'withTransaction') return { scope, transaction: source.transaction as Transaction };
+  if (current === undefined) return {};
+  const transaction = current() ?? undefined;
+  if (source === undefined) return { transaction };
+  // An inbox listener may have opened a transaction of its own.
+  if (source.kind !== 'trackTransactions')
+    return transaction === undefined ? { scope, transaction: source.transaction as Transaction } : { transaction };
+  if (transaction !== undefined) return { scope, transaction, isHook };
+  // Either the library has forgotten the ended transaction, or the caller has left it with `Propagation.NotSupported`.
+  // Only in the first case does the caller see the transaction's client when that is set again.
+  return scope?.phase === 'rolled back' && isTransaction(source.withClient?.(current)) ? { scope } : {};
+}
+
+/** What a released savepoint has started belongs to the transaction around it. */
+function positionAround<Transaction extends StagingTransaction>(
+  { parent }: TransactionScope,
+  current: Current<Transaction>,
+): Position<Transaction> {
+  if (parent === undefined) return {};
+  const { scope, transaction } = parent.inWorkContext(() => positionOf(current));
+  if (transaction === undefined) return { scope };
+  // MikroORM and Sequelize can take the transaction from the context of each statement.
+  const query: StagingTransaction['query'] = (text, values) =>
+    parent.inWorkContext(() => transaction.query(text, values));
+  return { scope, transaction: { query } as Transaction };
+}
+
+function route<Transaction extends StagingTransaction, Result>(
+  call: Call<Transaction, Result>,
+  { scope, transaction, isHook }: Position<Transaction>,
+): Promise<Result> {
+  if (scope === undefined) return call.run(transaction);
+  if (scope.isOpen) return scope.track(() => call.run(transaction), call.errorIn);
+  if (scope.phase === 'rolled back') return rejectAsRolledBack();
+  if (scope.phase === 'committed') {
+    return route(call, positionAround(scope, call.current));
+  }
+  // Nothing tells how these end.
+  if (scope.phase === 'open' || scope.source.kind === 'withTransaction')
+    return Promise.reject(new MmmqError(ErrorCode.INVALID_VALUE, OUTLIVED));
+  return isHook === true ? inCommitHook(call, scope, transaction as Transaction) : afterEnd(call, scope);
+}
+
+function afterEnd<Transaction extends StagingTransaction, Result>(
+  call: Call<Transaction, Result>,
+  scope: TransactionScope,
+): Promise<Result> {
+  if (scope.phase !== 'committing') return route(call, { scope });
+  const result = new Promise<Result>((resolve) => {
+    scope.onEnd(() => {
+      if (scope.phase === 'rolled back') result.catch(() => undefined);
+      resolve(rejecting(() => route(call, { scope })));
+    });
+  });
+  return result;
+}
+
+/** The library awaits its hooks before it reports the outcome, so a call in one cannot simply wait for that. */
+async function inCommitHook<Transaction extends StagingTransaction, Result>(
+  call: Call<Transaction, Result>,
+  scope: TransactionScope,
+  transaction: Transaction,
+): Promise<Result> {
+  const hasEnded = (): boolean => transaction.isOpen?.() === false;
+  if (hasEnded()) return route(call, positionAround(scope, call.current));
+  const joined = call.run(transaction);
+  const error = await joined.then(call.errorIn ?? (() => undefined), (thrown: unknown) => thrown);
+  // If the transaction has ended during the call, the hook does not await it.
+  const wasOvertaken = error !== undefined && hasEnded() && errorMessage(error).includes(TRANSACTION_ENDED);
+  return wasOvertaken ? afterEnd(call, scope) : joined;
+}
+
+/** Storing nothing is the right result of a rollback, so a call that nobody awaits must not end the process. */
+function rejectAsRolledBack(): Promise<never> {
+  const rejection = Promise.reject(new MmmqError(ErrorCode.INVALID_VALUE, ROLLED_BACK));
+  rejection.catch(() => undefined);
+  return rejection;
+}
+
+/** Turns a throw into a rejection. Unlike an async function, it returns the same promise. */
+export function rejecting<Result>(start: () => Promise<Result>): Promise<Result> {
+  try {
+    return start();
+  } catch (error) {
+    return Promise.reject(error as Error);
+  }
+}

@@ -1,0 +1,212 @@
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
+// Unlike the globals, these keep running under Jest's fake timers.
+import { clearTimeout, setTimeout } from 'node:timers';
+import { setImmediate } from 'node:timers/promises';
+import { ErrorCode, MmmqError } from './mmmq.error.js';
+import type { StagingTransaction } from './staging.port.js';
+
+/** Who has opened a scope. That decides where a call gets its handle. */
+export type ScopeSource =
+  | { readonly kind: 'withTransaction' | 'inbox'; readonly transaction: StagingTransaction }
+  | {
+      readonly kind: 'trackTransactions';
+      /** Reads while the library shows the client of the ended transaction again. */
+      readonly withClient?: (<Result>(read: () => Result) => Result) | undefined;
+    };
+
+/** `committing`: the work and its calls have succeeded, and the outcome is not known yet. */
+type Phase = 'open' | 'committing' | 'committed' | 'rolled back';
+
+/** The transaction in which code has started. */
+export interface ScopeContext {
+  scope: TransactionScope | undefined;
+  /** Set for code that the library runs around the work, such as TypeORM's `afterTransactionCommit`. */
+  readonly isHook?: boolean;
+}
+
+/** What a transaction and its savepoints share. */
+interface Connection {
+  /** The calls that may still send a statement. */
+  readonly writes: Set<Promise<unknown>>;
+  readonly savepoints: Set<TransactionScope>;
+}
+
+/** How long a call waits for the savepoint of another branch. That branch may be waiting for the call. */
+const SAVEPOINT_WAIT_MS = 1_000;
+
+const CONTEXTS: unique symbol = Symbol.for('mmmq.transaction-scopes');
+/** Shared by both builds, because the application may open a scope with the other one. */
+const shared = globalThis as { [CONTEXTS]?: AsyncLocalStorage<ScopeContext> };
+
+export function scopeContext(): ScopeContext | undefined {
+  return shared[CONTEXTS]?.getStore();
+}
+
+export function inScopeContext<Result>(context: ScopeContext, work: () => Result): Result {
+  shared[CONTEXTS] ??= new AsyncLocalStorage();
+  return shared[CONTEXTS].run(context, work);
+}
+
+/** One transaction or savepoint of the application: the calls that are in progress in it, and how it has ended. */
+export class TransactionScope {
+  #phase: Phase = 'open';
+  #hasWorkEnded = false;
+  #failure: { readonly error: unknown } | undefined;
+  #workContext: AsyncResource | undefined;
+  readonly #calls = new Set<Promise<unknown>>();
+  readonly #endListeners: (() => void)[] = [];
+  readonly #connection: Connection;
+
+  /** @param parent the scope in which this one is a savepoint */
+  constructor(
+    readonly source: ScopeSource,
+    readonly parent?: TransactionScope,
+  ) {
+    this.#connection = parent?.connection ?? { writes: new Set(), savepoints: new Set() };
+  }
+
+  get phase(): Phase {
+    return this.#phase;
+  }
+
+  get connection(): Connection {
+    return this.#connection;
+  }
+
+  /** A savepoint that nobody awaits can outlive its transaction. */
+  get isOpen(): boolean {
+    return this.#phase === 'open' && (this.parent?.isOpen ?? true);
+  }
+
+  /** Await it before the SAVEPOINT. An earlier call would otherwise write after it, and be undone with it. */
+  async prepareSavepoint(): Promise<void> {
+    const { writes, savepoints } = this.#connection;
+    while (writes.size > 0) await Promise.all(writes);
+    savepoints.add(this);
+  }
+
+  /** Runs the application's work, and then waits for its calls. The transaction must roll back if this rejects. */
+  async run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
+    let result: Result | undefined;
+    try {
+      result = await inScopeContext({ scope: this }, async () => {
+        this.#workContext = new AsyncResource('mmmq.transaction');
+        return work();
+      });
+    } catch (error) {
+      this.#failure = { error };
+    }
+    this.#hasWorkEnded = true;
+    while (this.#calls.size > 0 && this.#failure === undefined) {
+      await Promise.all(this.#calls);
+      // The code that has awaited a call may make its next one.
+      await setImmediate();
+    }
+    if (this.#failure === undefined) {
+      if (this.#phase === 'open') this.#phase = 'committing';
+      return result as Result;
+    }
+    this.#phase = 'rolled back';
+    // After the rollback, their statements would reach the connection's next user.
+    await Promise.all(this.#calls);
+    throw this.#failure.error;
+  }
+
+  /** @param hasSucceeded what the library reports. Knex reports success after the work has called `rollback()`. */
+  end(hasSucceeded: boolean): void {
+    this.#phase = hasSucceeded && this.#phase === 'committing' ? 'committed' : 'rolled back';
+    this.#connection.savepoints.delete(this);
+    for (const listener of this.#endListeners.splice(0)) listener();
+  }
+
+  /** The listener runs synchronously, so a call that has waited stays ahead of the calls after the end. */
+  onEnd(listener: () => void): void {
+    this.#endListeners.push(AsyncResource.bind(listener));
+  }
+
+  inWorkContext<Result>(read: () => Result): Result {
+    return (this.#workContext as AsyncResource).runInAsyncScope(read);
+  }
+
+  /** The commit waits for the promise, and fails if it rejects at any time. */
+  require(promise: Promise<unknown>): void {
+    keepUntilSettled(
+      this.#calls,
+      promise.catch((error: unknown) => this.#fail(error)),
+    );
+  }
+
+  /**
+   * The commit waits for the call. While the work runs, it can handle a failure. A later one fails the transaction.
+   * @param errorIn finds a failure that the call returns and does not throw
+   */
+  track<Result>(start: () => Promise<Result>, errorIn?: (result: Result) => unknown): Promise<Result> {
+    const onFailure = async (reason: unknown): Promise<void> => {
+      // An invalid call fails at once. If it is the last statement of the work, the work must end first.
+      await setImmediate();
+      if (!this.#hasWorkEnded) return;
+      this.#fail(reason);
+      // The transaction reports the failure, so it must not also end the process.
+      told.catch(() => undefined);
+    };
+    const call = this.#outsideSavepoints(start);
+    const checked = call.then((result) => {
+      const error = errorIn?.(result);
+      return error === undefined ? undefined : onFailure(error);
+    }, onFailure);
+    keepUntilSettled(this.#calls, checked);
+    const told = checked.then(() => call);
+    return told;
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= { error };
+  }
+
+  /** Starts a call when no other branch has a savepoint open, whose rollback would undo the call's write. */
+  #outsideSavepoints<Result>(start: () => Promise<Result>): Promise<Result> {
+    const [savepoint] = this.#otherSavepoints();
+    if (savepoint === undefined) return this.#write(start);
+    return new Promise((resolve) => {
+      let hasStarted = false;
+      const timer = setTimeout(() => {
+        hasStarted = true;
+        for (const other of this.#otherSavepoints()) this.#failWith(other);
+        resolve(this.#write(start));
+      }, SAVEPOINT_WAIT_MS);
+      savepoint.onEnd(() => {
+        clearTimeout(timer);
+        if (!hasStarted) resolve(this.#outsideSavepoints(start));
+      });
+    });
+  }
+
+  #otherSavepoints(): TransactionScope[] {
+    return [...this.#connection.savepoints].filter((savepoint) => !isWithin(this, savepoint));
+  }
+
+  #failWith(savepoint: TransactionScope): void {
+    savepoint.onEnd(() => {
+      if (savepoint.phase === 'committed') return;
+      const problem = 'the rollback of a nested transaction has undone an event or a job of the outer one';
+      this.#fail(new MmmqError(ErrorCode.INVALID_VALUE, `${problem}; await that call before the nested transaction`));
+    });
+  }
+
+  #write<Result>(start: () => Promise<Result>): Promise<Result> {
+    const writing = new Promise<Result>((resolve) => resolve(start()));
+    keepUntilSettled(this.#connection.writes, writing);
+    return writing;
+  }
+}
+
+function isWithin(scope: TransactionScope | undefined, outer: TransactionScope): boolean {
+  return scope !== undefined && (scope === outer || isWithin(scope.parent, outer));
+}
+
+/** The set's promises never reject. */
+function keepUntilSettled(set: Set<Promise<unknown>>, promise: Promise<unknown>): void {
+  const remove = (): boolean => set.delete(settled);
+  const settled = promise.then(remove, remove);
+  set.add(settled);
+}
