@@ -10,18 +10,27 @@ const NEWEST_NODE_MAJOR = 22;
 const HANG_MS = 900_000;
 const SPECS = [
   'test/postgres/transaction-races.spec.ts',
+  'test/postgres/transaction-model.spec.ts',
+  'test/postgres/tracked-transactions.spec.ts',
   'test/inbox/libraries.postgres.spec.ts',
   'test/postgres/safe-commits.spec.ts',
 ];
 /** The tests that depend on the library. An adapter cannot tell the kinds of call apart, so one sweep is enough. */
-const TESTS = 'a call through .* (of add |leaves|does the same|stores)|connected directly|nor its duplicate with';
+const TESTS = [
+  'a call through .* (of add |leaves|does the same|stores)',
+  'concurrent requests through',
+  'join its transaction of',
+  'connected directly',
+  'nor its duplicate with',
+].join('|');
 const LIBRARIES = {
   oldest: ['pg', 'TypeORM', 'Knex', 'Drizzle', 'MikroORM', 'Kysely', 'Sequelize', 'Prisma'],
+  middle: ['MikroORM', 'Kysely'],
   newest: ['TypeORM', 'MikroORM', 'Kysely', 'Prisma 8'],
 };
 
 function nodeFor(set: string): string {
-  if (set !== 'newest' || Number.parseInt(process.versions.node) >= NEWEST_NODE_MAJOR) return process.execPath;
+  if (set === 'oldest' || Number.parseInt(process.versions.node) >= NEWEST_NODE_MAJOR) return process.execPath;
   const second = process.env['MMMQ_TEST_SECOND_NODE'];
   if (!second) throw new Error('this test needs Node 24: run it there, or set MMMQ_TEST_SECOND_NODE to it');
   return second;
@@ -57,6 +66,7 @@ it.each(SETS)(
       .map(({ ancestorTitles }) => ancestorTitles[0]);
     for (const name of LIBRARIES[set]) {
       expect(passed).toContain(`a call through ${name}`);
+      expect(passed).toContain(`concurrent requests through ${name}`);
       expect(passed).toContain(`the inbox with ${name}, connected directly`);
     }
   },
