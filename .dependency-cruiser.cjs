@@ -67,7 +67,7 @@ const ALLOWED_IN_BROKER = {
   auth: ['settings'],
   publish: ['settings', 'auth', 'topic-queue', 'delay', 'dispatcher'],
   management: ['settings', 'topic-queue', 'delay', 'dispatcher'],
-  schedules: ['settings', 'topic-queue', 'management'],
+  schedules: ['settings', 'topic-queue', 'dispatcher', 'management'],
   operations: [
     'settings',
     'auth',

@@ -28,6 +28,8 @@ export interface ScheduleView {
   readonly lastAt: number | null;
   /** The next due time. It is in the past while a message is overdue, and null if the expression is not due again. */
   readonly nextAt: number | null;
+  /** The last attempt to handle one of its messages. Among several listeners, one that failed comes first. */
+  readonly lastRun?: ScheduleOutcome | undefined;
   /** Why its last due message is not published. */
   readonly problem?: string | undefined;
   /** Set together with problem. */
@@ -36,6 +38,18 @@ export interface ScheduleView {
   readonly conflict?: string | undefined;
   /** Set if the schedule runs, but needs attention, for example because its time zone is ambiguous. */
   readonly warning?: string | undefined;
+}
+
+export interface ScheduleOutcome {
+  /** The id of the message. */
+  readonly id: string;
+  /** The name of the listener or dispatcher. */
+  readonly dispatcher: string;
+  readonly startedAt: number;
+  /** Of the whole batch, if there was one. Absent if the run has ended its process. */
+  readonly durationMs?: number | undefined;
+  /** Absent if the run has succeeded. */
+  readonly error?: string | undefined;
 }
 
 export interface ScheduleFailure {

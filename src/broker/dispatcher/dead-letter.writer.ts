@@ -9,7 +9,7 @@ import type { TopicQueueService } from '../topic-queue/index.js';
  * @returns its offset, or undefined if another node has stored it with a different reason or count
  */
 export async function writeDeadLetter(
-  topicQueues: Pick<TopicQueueService, 'append' | 'onDeadLetter'>,
+  topicQueues: Pick<TopicQueueService, 'append' | 'onDeadLetter' | 'interceptor'>,
   letter: DeadLetter,
   occasion: string | undefined,
 ): Promise<number | undefined> {
@@ -17,6 +17,7 @@ export async function writeDeadLetter(
   try {
     const { offset } = await topicQueues.append(deadLetterOf(letter, id));
     topicQueues.onDeadLetter?.(letter);
+    topicQueues.interceptor?.onDeadLetter(letter);
     return offset;
   } catch (error) {
     if (id !== undefined && error instanceof PublishRefusedError && error.status === 422) return undefined;

@@ -29,7 +29,7 @@ export interface WorkerRuntime {
 /** Dependencies that the broker gives a dispatcher while the application runs. */
 export interface DispatcherRuntime extends WorkerRuntime {
   /** @internal the declarations leave out `join` */
-  readonly topicQueues: Pick<TopicQueueService, 'append' | 'join' | 'onDeadLetter'>;
+  readonly topicQueues: Pick<TopicQueueService, 'append' | 'join' | 'onDeadLetter' | 'interceptor'>;
   /** @internal for the dispatchers whose consumer is in this process */
   readonly isolation?: Isolation | undefined;
   /** @internal without it, no message counts as sent before its dispatcher used digests */

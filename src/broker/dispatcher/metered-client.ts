@@ -9,10 +9,20 @@ export class MeteredClient implements ConsumerClient {
     private readonly client: ConsumerClient,
     private readonly dispatcher: string,
     private readonly activity: Activity,
-    private readonly runtime: Pick<DispatcherRuntime, 'clock' | 'onAttempt'>,
+    private readonly runtime: Pick<DispatcherRuntime, 'clock' | 'onAttempt' | 'topicQueues'>,
   ) {}
 
-  async post(request: ConsumerRequest): Promise<ConsumerReply> {
+  post(request: ConsumerRequest): Promise<ConsumerReply> {
+    const { interceptor } = this.runtime.topicQueues;
+    if (interceptor?.applies(request) !== true) return this.send(request);
+    return interceptor.intercept(request, () => this.send(request));
+  }
+
+  close(): Promise<void> {
+    return this.client.close();
+  }
+
+  private async send(request: ConsumerRequest): Promise<ConsumerReply> {
     const { clock, onAttempt } = this.runtime;
     const startMs = clock.monotonicMs();
     const running = this.activity.requests.add(request, startMs);
@@ -24,10 +34,6 @@ export class MeteredClient implements ConsumerClient {
       this.activity.requests.end(running, reply);
       onAttempt?.(this.dispatcher, (clock.monotonicMs() - startMs) / 1000);
     }
-  }
-
-  close(): Promise<void> {
-    return this.client.close();
   }
 
   private postInSpan(request: ConsumerRequest): Promise<ConsumerReply> {

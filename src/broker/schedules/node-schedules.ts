@@ -31,8 +31,6 @@ export interface Definition {
 
 export interface NodeSchedulesOptions {
   readonly engine: Engine;
-  /** This node's schedules from settings or code. */
-  readonly own: readonly Schedule[];
   readonly clock: Clock;
   readonly logger: LoggerService;
   /** Gets the definitions that are new or changed, which may be none if some have ended. */
@@ -45,7 +43,9 @@ export interface NodeSchedulesOptions {
  * also shows the schedules of the nodes that have stopped.
  */
 export class NodeSchedules {
-  private byName: ReadonlyMap<string, Definition>;
+  /** This node's schedules from settings or code. */
+  readonly own: Schedule[] = [];
+  private byName = new Map<string, Definition>();
   private readonly parsed = new WeakMap<ControlEntry, readonly Schedule[]>();
   private absentSinceMs = new Map<string, number>();
   private selfId: string | undefined;
@@ -61,9 +61,7 @@ export class NodeSchedules {
     },
   });
 
-  constructor(private readonly options: NodeSchedulesOptions) {
-    this.byName = new Map(options.own.map((schedule) => [schedule.name.toLowerCase(), { schedule, node: undefined }]));
-  }
+  constructor(private readonly options: NodeSchedulesOptions) {}
 
   all(): readonly Definition[] {
     return [...this.byName.values()];
@@ -73,16 +71,22 @@ export class NodeSchedules {
     return this.byName.get(name.toLowerCase());
   }
 
+  /** Adds a schedule of this node. Call it before the engine is open. */
+  add(schedule: Schedule): void {
+    this.own.push(schedule);
+    this.byName.set(schedule.name.toLowerCase(), { schedule, node: undefined });
+  }
+
   /** Call it once the engine is open. */
   start(): void {
-    const { engine, own } = this.options;
+    const { engine } = this.options;
     const unsubscribe = engine.control.onChange((key) => {
       if (!key.startsWith(PREFIX)) return;
       this.loop.start();
       this.loop.wake();
     });
     this.loop.signal.addEventListener('abort', unsubscribe);
-    if (own.length > 0 || engine.control.entries(PREFIX).length > 0) this.loop.start();
+    if (this.own.length > 0 || engine.control.entries(PREFIX).length > 0) this.loop.start();
   }
 
   /** The other nodes notice that this one has gone, as after a crash. So a shutdown never waits for the engine. */
@@ -111,7 +115,8 @@ export class NodeSchedules {
   }
 
   private async look(): Promise<void> {
-    const { engine, own, onChange } = this.options;
+    const { own } = this;
+    const { engine, onChange } = this.options;
     this.isJoining = false;
     const isAlone = (): boolean => engine.control.entries(PREFIX).every((entry) => nodeOf(entry) === this.selfId);
     const isGuest = engine.isGuest === true;
@@ -157,7 +162,7 @@ export class NodeSchedules {
     const { control } = this.options.engine;
     if (this.selfId === undefined) return;
     const prefix = `${PREFIX}${this.selfId}/`;
-    this.parts ??= JSON.parse(JSON.stringify(partsOf(this.options.own))) as Part[];
+    this.parts ??= JSON.parse(JSON.stringify(partsOf(this.own))) as Part[];
     const wanted = new Map(this.parts.map((part, index) => [prefix + index, part]));
     for (const key of new Set([...wanted.keys(), ...control.entries(prefix).map((entry) => entry.key)])) {
       if (this.loop.signal.aborted) return;

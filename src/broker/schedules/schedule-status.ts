@@ -1,4 +1,4 @@
-import type { OverviewProblem, ScheduleFailure, ScheduleView } from '../../admin-api/index.js';
+import type { OverviewProblem, ScheduleFailure, ScheduleOutcome, ScheduleView } from '../../admin-api/index.js';
 import { type EngineNode, ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { PublishRefusedError } from '../../message/index.js';
 import { cronWarning, timezoneWarning } from '../settings/index.js';
@@ -24,6 +24,8 @@ export interface ScheduleFacts {
   readonly definition: Definition | undefined;
   /** Why this node cannot store the progress. */
   readonly unsavedReason: string | undefined;
+  /** The last one of each listener or dispatcher. */
+  readonly runs: readonly ScheduleOutcome[];
   readonly nowMs: number;
 }
 
@@ -79,11 +81,19 @@ export function viewOf(schedule: Schedule, facts: ScheduleFacts): ScheduleView {
     missed,
     lastAt: progress?.lastAt ?? null,
     nextAt: nextAt === Infinity ? null : nextAt,
+    lastRun: lastRunOf(facts),
     problem: failure?.reason,
     failure: failure && { cause: failure.cause, since: failure.since, remedy: REMEDIES[failure.cause] },
     conflict: definition && conflictText(definition),
     warning: warnings.join('; ') || undefined,
   };
+}
+
+/** One listener's success must not hide another's failure. A failure before the last due time may be a removed one's. */
+function lastRunOf({ runs, progress }: ScheduleFacts): ScheduleOutcome | undefined {
+  const latestFirst = runs.toSorted((a, b) => b.startedAt - a.startedAt);
+  const sinceMs = progress?.lastAt ?? -Infinity;
+  return latestFirst.find(({ error, startedAt }) => error !== undefined && startedAt >= sinceMs) ?? latestFirst[0];
 }
 
 function statusOf(

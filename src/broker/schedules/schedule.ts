@@ -6,6 +6,8 @@ import { CronTimes, portableCron, type ScheduleSettings } from '../settings/inde
 /** A message that is later than this was missed. A restart or a failover takes less. */
 export const GRACE_MS = 60_000;
 
+export const ID_PREFIX = 'cron:';
+
 /** How far a schedule has run. It is stored in the control store. */
 export interface Progress {
   /** The {@link Schedule.timing} that `afterMs` belongs to. */
@@ -118,8 +120,16 @@ export class Schedule {
   }
 
   idAt(time: string): string {
-    return `cron:${this.name}:${time}`;
+    return `${ID_PREFIX}${this.name}:${time}`;
   }
+}
+
+/** The reverse of {@link Schedule.idAt}. Undefined for any other id. */
+export function partsOfId(id: string): { readonly name: string; readonly atMs: number } | undefined {
+  if (!id.startsWith(ID_PREFIX)) return undefined;
+  const [name = '', ...time] = id.slice(ID_PREFIX.length).split(':');
+  const atMs = Date.parse(time.join(':'));
+  return Number.isNaN(atMs) ? undefined : { name, atMs };
 }
 
 /** RFC 3339 in UTC, in seconds. */

@@ -1,5 +1,11 @@
 import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
-import { byName, type OverviewProblem, type ScheduleRun, type ScheduleView } from '../../admin-api/index.js';
+import {
+  byName,
+  type OverviewProblem,
+  type ScheduleOutcome,
+  type ScheduleRun,
+  type ScheduleView,
+} from '../../admin-api/index.js';
 import { type Clock, Coalescer, Semaphore } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { ENGINE, type Engine, type Leadership, OperationError } from '../../core/index.js';
@@ -13,6 +19,7 @@ import {
 } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
 import { EarlierCopies } from './earlier-copies.js';
+import { LastRuns } from './last-runs.js';
 import { ManualRuns } from './manual-runs.js';
 import { type Definition, NodeSchedules } from './node-schedules.js';
 import { ProgressStore } from './progress-store.js';
@@ -21,15 +28,17 @@ import { assertAdmissible, type ScheduleLimits } from './schedule-request.js';
 import { conflictText, fieldWarningsOf, problemsOf, viewOf, warningText } from './schedule-status.js';
 import { Schedule } from './schedule.js';
 import { ScheduleRunner } from './schedule.runner.js';
+import { ScheduledDeliveries } from './scheduled-deliveries.js';
 
 /** The cron schedules from the admin API, and from the settings and code of every live node. One node runs them all. */
 @Injectable()
 export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy {
   private readonly logger = new SafeLogger(new Logger('Schedules'));
   private readonly clock: Clock;
-  private readonly own: readonly Schedule[];
   private readonly fixed: NodeSchedules;
   private readonly copies: EarlierCopies;
+  private readonly lastRuns: LastRuns;
+  private readonly deliveries: ScheduledDeliveries;
   private readonly maxBytes: number;
   private readonly changing = new Semaphore(1);
   private readonly role: Role;
@@ -51,14 +60,31 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     this.copies = new EarlierCopies(this.clock);
     this.maxBytes = settings.message.maxBytes;
     const { source = 'code', list = [] } = (engine.isGuest === true ? undefined : settings.schedules) ?? {};
-    this.own = list.map((each) => new Schedule(each, source));
-    for (const [index, schedule] of this.own.entries()) {
+    const onChange = (changed: readonly Definition[]): void => this.onDefinitions(changed);
+    this.fixed = new NodeSchedules({ engine, clock: this.clock, logger: this.logger, onChange });
+    for (const [index, each] of list.entries()) {
+      const schedule = new Schedule(each, source);
       const rule = this.sizeProblem(schedule);
       if (rule !== undefined)
         throw new InvalidSettingsError([{ key: `schedules[${index}].content`, rule, origin: source }]);
+      this.fixed.add(schedule);
     }
-    const onChange = (changed: readonly Definition[]): void => this.onDefinitions(changed);
-    this.fixed = new NodeSchedules({ engine, own: this.own, clock: this.clock, logger: this.logger, onChange });
+    this.lastRuns = new LastRuns(engine);
+    this.deliveries = new ScheduledDeliveries((name) => this.records.find(name), this.lastRuns, this.clock);
+    topicQueues.interceptor = this.deliveries;
+  }
+
+  /**
+   * Adds a schedule of a cron method, before the engine is open. The method's listener then gets one call for
+   * all the times that have passed.
+   * @returns false if this node has a schedule with that name
+   */
+  addForMethod(listener: string, settings: ScheduleSettings): boolean {
+    if (this.fixed.find(settings.name) !== undefined) return false;
+    if (this.engine.isGuest !== true) this.fixed.add(new Schedule(settings, 'code'));
+    const { methods } = this.deliveries;
+    methods.set(listener, [...(methods.get(listener) ?? []), settings.name]);
+    return true;
   }
 
   /** The earliest due time of any schedule. Undefined if there is none. */
@@ -69,13 +95,14 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
 
   /** Sorted by name. */
   all(): readonly ScheduleView[] {
-    const views = this.records.all().map((schedule) => this.viewOf(schedule));
+    const runsByName = this.lastRuns.all();
+    const views = this.records.all().map((schedule) => this.viewOf(schedule, runsByName));
     return views.toSorted(byName(({ name }) => name));
   }
 
   /** @throws {OperationError} 404 */
   get(name: string): ScheduleView {
-    return this.viewOf(this.existing(name));
+    return this.viewOf(this.existing(name), this.lastRuns.all());
   }
 
   /** For the overview. */
@@ -118,7 +145,11 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
   remove(name: string): Promise<void> {
     return this.changing.run(async () => {
       await this.refresh();
-      if (this.records.stored(name)?.name === name) return this.records.remove(name);
+      if (this.records.stored(name)?.name === name) {
+        await this.records.remove(name);
+        if (this.fixed.find(name) === undefined) await this.lastRuns.remove(name);
+        return;
+      }
       const fixed = this.records.find(name);
       throw fixed?.name === name ? notFromApi(fixed) : notFound(name);
     });
@@ -142,7 +173,7 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
   }
 
   onApplicationBootstrap(): void {
-    const schedules = [...this.own, ...this.records.allStored()];
+    const schedules = [...this.fixed.own, ...this.records.allStored()];
     for (const schedule of schedules) this.warnOfMeaning(schedule);
     this.onDefinitions(this.fixed.all());
     this.fixed.start();
@@ -211,10 +242,17 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     return schedule;
   }
 
-  private viewOf(schedule: Schedule): ScheduleView {
+  private viewOf(schedule: Schedule, runsByName: ReadonlyMap<string, readonly ScheduleOutcome[]>): ScheduleView {
     const { name } = schedule;
     const [progress, unsavedReason] = [this.progress.get(name), this.progress.problemOf(name)];
-    return viewOf(schedule, { progress, unsavedReason, definition: this.fixed.find(name), nowMs: this.clock.now() });
+    const runs = runsByName.get(name.toLowerCase()) ?? [];
+    return viewOf(schedule, {
+      progress,
+      unsavedReason,
+      runs,
+      definition: this.fixed.find(name),
+      nowMs: this.clock.now(),
+    });
   }
 }
 

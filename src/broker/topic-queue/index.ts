@@ -7,3 +7,4 @@ export { TopicQueueModule } from './topic-queue.module.js';
 export { TopicQueueService } from './topic-queue.service.js';
 export { TopicQueueState } from './topic-queue.state.js';
 export { TopicQueue } from './topic-queue.js';
+export type { DeliveryInterceptor } from './delivery-interceptor.js';

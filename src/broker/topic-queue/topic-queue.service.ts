@@ -25,6 +25,7 @@ import {
 } from '../../core/index.js';
 import { type DeadLetter, type Message, PublishRefusedError } from '../../message/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
+import type { DeliveryInterceptor } from './delivery-interceptor.js';
 import type { GroupCommitListener } from './append-queue.js';
 import { IdempotencyMemory } from './idempotency-memory.js';
 import { TopicQueueServiceState } from './topic-queue-service.state.js';
@@ -46,6 +47,9 @@ type DirectListener = (event: TopicQueueInitialized, isEmitted: boolean) => unkn
 export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, OnApplicationShutdown {
   /** Called by the node that has stored a dead letter. It must not throw. */
   onDeadLetter?: ((letter: DeadLetter) => void) | undefined;
+
+  /** Set by the broker's schedules, before the dispatchers start. */
+  interceptor?: DeliveryInterceptor | undefined;
 
   /** @internal set only if metrics are on */
   onGroupCommit: GroupCommitListener | undefined;

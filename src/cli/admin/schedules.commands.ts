@@ -4,7 +4,7 @@ import { header, repeated } from './arguments.js';
 import { route } from './broker.client.js';
 import { type Commands, confirm, type Context, YES } from './command-context.js';
 import { CommandError } from './command.error.js';
-import { instant } from './human.js';
+import { age, instant } from './human.js';
 import { idempotencyKey, postOnce } from './idempotent-request.js';
 import { paged, type PageOptions, printList } from './paged-list.js';
 import type { Column } from './table.js';
@@ -22,13 +22,14 @@ const COLUMNS: readonly Column<ScheduleView>[] = [
   { title: 'SOURCE', of: ({ source }) => source },
   { title: 'LAST', of: ({ lastAt }) => instant(lastAt ?? undefined) },
   { title: 'NEXT', of: ({ nextAt }) => instant(nextAt ?? undefined) },
+  { title: 'OUTCOME', of: outcomeText },
   { title: 'PROBLEM', kind: 'text', of: problemText },
 ];
 
 /** Adds `schedules list`, `put`, `run` and `delete`. */
 export function addScheduleCommands(program: Command, commands: Commands): void {
   const schedules = program.command('schedules').description('list, change and run cron schedules');
-  const listing = schedules.command('list').description('list schedules with their last and next times');
+  const listing = schedules.command('list').description('list schedules with their times and last outcomes');
   commands.define(paged(listing), (context: Context<PageOptions>) =>
     printList(context, { path: 'schedules', columns: COLUMNS, noun: 'schedules' }),
   );
@@ -57,9 +58,17 @@ export function addScheduleCommands(program: Command, commands: Commands): void 
   commands.define(deleting, remove);
 }
 
-function problemText({ problem, failure, conflict, warning }: ScheduleView): string | undefined {
+function outcomeText({ lastRun }: ScheduleView): string | undefined {
+  if (lastRun === undefined) return undefined;
+  const { error, durationMs, startedAt } = lastRun;
+  const took = durationMs === undefined ? '' : ` (${age(durationMs)})`;
+  return `${error === undefined ? 'ok' : 'failed'} at ${instant(startedAt)}${took}`;
+}
+
+function problemText({ problem, failure, conflict, warning, lastRun }: ScheduleView): string | undefined {
+  const failedRun = lastRun?.error && `${lastRun.dispatcher} failed: ${lastRun.error}`;
   const failing = failure ? `failing since ${instant(failure.since)}: ${problem}. ${failure.remedy}` : problem;
-  return [failing, conflict, warning].filter((text) => text !== undefined).join('; ') || undefined;
+  return [failing, failedRun, conflict, warning].filter((text) => text !== undefined).join('; ') || undefined;
 }
 
 async function put({ client, output, options }: Context<PutOptions>, name: string): Promise<void> {

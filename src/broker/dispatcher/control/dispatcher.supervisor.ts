@@ -260,6 +260,7 @@ export class DispatcherSupervisor {
       ...runtime,
       positions: this.engine,
       topicQueues: {
+        interceptor: topicQueues.interceptor,
         onDeadLetter: (letter) => topicQueues.onDeadLetter?.(letter),
         append: (message) => topicQueues.append(message),
         join: (name, patterns, onClaim) =>

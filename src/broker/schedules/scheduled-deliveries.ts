@@ -1,0 +1,114 @@
+import type { ScheduleOutcome } from '../../admin-api/index.js';
+import type { Clock } from '../../common/async/index.js';
+import { jsonElements } from '../../common/json/index.js';
+import { type ConsumerReply, type ConsumerRequest, LOCAL_TARGET, truncateReason } from '../../core/index.js';
+import { type DeadLetter, readStored } from '../../message/index.js';
+import {
+  batchVerdictsOf,
+  isBrokersOwn,
+  PLAIN_ACK,
+  type Verdict,
+  verdictOf,
+  withLateError,
+} from '../dispatcher/index.js';
+import type { DeliveryInterceptor } from '../topic-queue/index.js';
+import type { LastRuns } from './last-runs.js';
+import { ID_PREFIX, partsOfId, type Schedule } from './schedule.js';
+
+const MAX_ERROR_LENGTH = 500;
+const MERGED: ConsumerReply = { kind: 'answer', status: 200, body: PLAIN_ACK, isLocal: true };
+
+/** A message that a schedule has published. */
+interface Due {
+  readonly id: string;
+  readonly name: string;
+  readonly atMs: number;
+}
+
+/** Records how the deliveries of scheduled messages end, and keeps the runs of a cron method from piling up. */
+export class ScheduledDeliveries implements DeliveryInterceptor {
+  /** The names of the schedules of this process's cron methods, by the name of the method's listener. */
+  readonly methods: Map<string, readonly string[]> = new Map();
+
+  constructor(
+    private readonly findSchedule: (name: string) => Schedule | undefined,
+    private readonly lastRuns: LastRuns,
+    private readonly clock: Clock,
+  ) {}
+
+  applies({ headers, body }: ConsumerRequest): boolean {
+    if (headers['mmmq-count'] !== undefined) return body.includes(`"${ID_PREFIX}`);
+    return headers['mmmq-message-id']?.startsWith(ID_PREFIX) === true;
+  }
+
+  async intercept(request: ConsumerRequest, send: () => Promise<ConsumerReply>): Promise<ConsumerReply> {
+    const { clock } = this;
+    const { 'mmmq-dispatcher': dispatcher = '', 'mmmq-topic': topic = '' } = request.headers;
+    const messages = idsIn(request).map((id) => this.dueOf(topic, id));
+    const isMethod = request.host === LOCAL_TARGET && this.methods.has(dispatcher);
+    if (isMethod && !isFromOperator(request) && this.isCovered(messages[0], dispatcher)) return MERGED;
+
+    const [startedAt, startMs] = [clock.now(), clock.monotonicMs()];
+    const reply = await send();
+    // A run that a shutdown has cut off has no outcome, and runs again.
+    if (reply.kind === 'failure' && isBrokersOwn(reply.reason)) return reply;
+    const durationMs = Math.round(clock.monotonicMs() - startMs);
+    const writes = verdictsIn(reply, request, clock.now()).flatMap((verdict, index) => {
+      const due = messages[index];
+      return due === undefined ? [] : this.record(due, { dispatcher, startedAt, durationMs, error: errorIn(verdict) });
+    });
+    // The next holder of the topic decides by this record, so it comes before the checkpoint.
+    if (isMethod) await Promise.all(writes);
+    return reply;
+  }
+
+  /** A message that has killed its process too often becomes a dead letter without another delivery. */
+  onDeadLetter({ isUnanswered, message, topic, dispatcher, reason }: DeadLetter): void {
+    const due = isUnanswered === true ? this.dueOf(topic, readStored(message)?.id) : undefined;
+    if (due === undefined || this.lastRuns.get(due.name, dispatcher)?.id === due.id) return;
+    void this.record(due, { dispatcher, startedAt: this.clock.now(), error: reason });
+  }
+
+  /** A run stands for every time that was due before it started. Only its own retries follow it. */
+  private isCovered(due: Due | undefined, listener: string): boolean {
+    const runs = (this.methods.get(listener) ?? []).flatMap((schedule) => this.lastRuns.get(schedule, listener) ?? []);
+    const nowMs = this.clock.now();
+    // A start in the future shows that the clock was set back. It must not silence the method until then.
+    const [last] = runs.filter(({ startedAt }) => startedAt <= nowMs).sort((a, b) => b.startedAt - a.startedAt);
+    if (due === undefined || last === undefined) return false;
+    if (last.id === due.id) return last.error === undefined;
+    return due.atMs < last.startedAt || due.atMs === partsOfId(last.id)?.atMs;
+  }
+
+  /** Any publisher can choose such an id, so it counts only in the topic of a schedule with that name. */
+  private dueOf(topic: string, id: string = ''): Due | undefined {
+    const parts = partsOfId(id);
+    return parts && this.findSchedule(parts.name)?.settings.topic === topic ? { id, ...parts } : undefined;
+  }
+
+  private record({ id, name }: Due, { error, ...run }: Omit<ScheduleOutcome, 'id'>): Promise<void> {
+    return this.lastRuns.set(name, { id, ...run, error: error && truncateReason(error, MAX_ERROR_LENGTH) });
+  }
+}
+
+function isFromOperator({ headers }: ConsumerRequest): boolean {
+  return 'mmmq-redrive' in headers || 'mmmq-replay' in headers;
+}
+
+function idsIn({ headers, body }: ConsumerRequest): readonly (string | undefined)[] {
+  if (headers['mmmq-count'] === undefined) return [headers['mmmq-message-id']];
+  return (jsonElements(body) ?? []).map((message) => readStored(message)?.id);
+}
+
+/** In the order of the request's messages. Those after a failure have none. */
+function verdictsIn(reply: ConsumerReply, { headers }: ConsumerRequest, nowMs: number): readonly Verdict[] {
+  const count = headers['mmmq-count'];
+  if (count === undefined) return [verdictOf(reply, nowMs)];
+  const { acks, other } = batchVerdictsOf(reply, Number(count), nowMs);
+  const acknowledged = Array.from({ length: acks }, (): Verdict => ({ kind: 'ack' }));
+  return other === undefined ? acknowledged : [...acknowledged, other];
+}
+
+function errorIn(verdict: Verdict): string | undefined {
+  return verdict.kind === 'ack' ? undefined : withLateError(verdict.reason || 'NACK', verdict);
+}
