@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { afterEach, describe, expect, it } from '@jest/globals';
 import type { INestApplicationContext, Type } from '@nestjs/common';
+import { EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { Test } from '@nestjs/testing';
 import { type MessageContext, MessageListener, MmmqModule, type MmmqOptions, Producer } from '../index.js';
 import { untilDelivered, withMemoryStorage } from '../testing/index.js';
@@ -12,7 +13,10 @@ afterEach(() => app.close());
 /** @returns the warnings of the startup */
 async function start(options: MmmqOptions, providers: Type[] = []): Promise<string[]> {
   const warnings: string[] = [];
-  const builder = Test.createTestingModule({ imports: [MmmqModule.forRoot(options)], providers });
+  const builder = Test.createTestingModule({
+    imports: [EventEmitterModule.forRoot({ wildcard: true }), MmmqModule.forRoot(options)],
+    providers,
+  });
   builder.setLogger({ log() {}, error() {}, warn: (line: string) => warnings.push(line) });
   app = await (await withMemoryStorage(builder).compile()).init();
   return warnings;
@@ -21,6 +25,35 @@ async function start(options: MmmqOptions, providers: Type[] = []): Promise<stri
 it.each([undefined, null])('an event with the content %s is told to pass {}', async (content) => {
   await start({});
   await expect(app.get(Producer).produce('cache.cleared', content)).rejects.toThrow('pass {}');
+});
+
+describe('an event with @OnEvent and @MessageListener', () => {
+  function shop(event: string | symbol | string[], pattern: string, broadcast = false): Type {
+    class Shop {
+      @OnEvent(event)
+      mail(): void {}
+
+      @MessageListener(pattern, { broadcast })
+      book(): void {}
+    }
+    return Shop;
+  }
+
+  it.each([
+    ['order.created', 'order.created', true],
+    ['order.created', 'order.created', false],
+    ['order.*', 'order.created', true],
+    [['order', 'created'], 'order.**', true],
+  ])('is reported at startup for %j and %s, with work: %s', async (event, pattern, work) => {
+    expect(await start({ work }, [shop(event, pattern)])).toEqual([
+      expect.stringMatching(/^Shop.mail has @OnEvent\('order.*@MessageListener\('order.*@DurableOnEvent/),
+    ]);
+  });
+
+  it('is not reported for other names, a method that gets everything, or a broadcast', async () => {
+    const providers = [shop('order:paid', 'order.paid'), shop(Symbol('order'), '**'), shop('**', 'user.created')];
+    expect(await start({}, [...providers, shop('cache.cleared', 'cache.cleared', true)])).toEqual([]);
+  });
 });
 
 describe('the dead letter of a listener that throws after its timeout', () => {

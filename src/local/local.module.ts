@@ -27,6 +27,7 @@ import { localDispatchers } from './local-dispatchers.js';
 import { LocalConsumerClient } from './local.consumer-client.js';
 import { LOCAL_SETTINGS, type LocalOptions, type LocalSettings, localSettings } from './local.options.js';
 import { producerCaller } from './producer-caller.js';
+import { warnOfSplitEvents } from './split-events.warning.js';
 import { UnheardTopics } from './unheard-topics.js';
 
 /** Options of the publish routes. */
@@ -102,12 +103,21 @@ const client: FactoryProvider<LocalConsumerClient> = {
 
 const dispatchers: FactoryProvider<DispatcherGroup> = {
   provide: DispatcherGroup,
-  inject: [ConsumerEndpoint, LOCAL_SETTINGS, LocalConsumerClient],
-  useFactory: (endpoint: ConsumerEndpoint, settings: LocalSettings, shared: LocalConsumerClient) => {
+  inject: [ConsumerEndpoint, LOCAL_SETTINGS, LocalConsumerClient, ModulesContainer],
+  useFactory: (
+    endpoint: ConsumerEndpoint,
+    settings: LocalSettings,
+    shared: LocalConsumerClient,
+    modules: ModulesContainer,
+  ) => {
     endpoint.mayHaveNoListener = !settings.hasAllListeners;
     endpoint.useListenerTerms();
     endpoint.takesNoWork = !settings.listen;
-    return new DispatcherGroup(() => localDispatchers(endpoint.patternsByName(), settings, shared), true);
+    return new DispatcherGroup(() => {
+      const patternsByName = endpoint.patternsByName();
+      warnOfSplitEvents(modules, [...patternsByName.values()].flat());
+      return localDispatchers(patternsByName, settings, shared);
+    }, true);
   },
 };
 
