@@ -1,4 +1,4 @@
-import type { File } from './file-system.port.js';
+import type { File, OpenMode } from './file-system.port.js';
 import type { OpenFiles } from './open-files.js';
 
 /** Base class of the segment, offset index and checkpoint stores. Opens existing files by path, on demand. */
@@ -6,8 +6,8 @@ export abstract class FileStore {
   constructor(private readonly files: OpenFiles) {}
 
   /** Runs `work` with the file held open. One handle both writes and syncs, so the sync sees every write error. */
-  use<T>(path: string, work: (file: File) => Promise<T>): Promise<T> {
-    return this.files.use(path, work);
+  use<T>(path: string, work: (file: File) => Promise<T>, mode?: OpenMode): Promise<T> {
+    return this.files.use(path, work, mode);
   }
 
   size(path: string): Promise<number> {

@@ -46,6 +46,8 @@ export const OpenMode = {
    * then reports its errors.
    */
   WRITE_THROUGH: 'write-through',
+  /** Like EXISTING, for small writes that are synced much later. They may run on the calling thread. */
+  CACHED: 'cached',
   /** An existing file, for reading only. */
   READING: 'reading',
   /** A new file. Fails with EEXIST if it exists. */

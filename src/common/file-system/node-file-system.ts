@@ -13,7 +13,7 @@ import {
   type Room,
   type Stamp,
 } from './file-system.port.js';
-import type { CachedWrites } from './cached-writes.js';
+import { CachedWrites } from './cached-writes.js';
 import { FileError } from './file.error.js';
 import { keepDirectoryOwner } from './inherited-owner.js';
 import { InlineCalls } from './inline-calls.js';
@@ -29,6 +29,7 @@ const WRITES_THROUGH = process.platform === 'linux';
 const OPEN_FLAGS: Readonly<Record<OpenMode, number>> = {
   [OpenMode.EXISTING]: fs.constants.O_RDWR | fs.constants.O_NOFOLLOW,
   [OpenMode.WRITE_THROUGH]: fs.constants.O_RDWR | fs.constants.O_NOFOLLOW | (WRITES_THROUGH ? fs.constants.O_DSYNC : 0),
+  [OpenMode.CACHED]: fs.constants.O_RDWR | fs.constants.O_NOFOLLOW,
   // O_NONBLOCK: opening a FIFO at this path must not block until it has a writer.
   [OpenMode.READING]: fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK,
   [OpenMode.NEW]: fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_EXCL | fs.constants.O_NOFOLLOW,
@@ -62,6 +63,7 @@ const COARSE_CLOCK_TICK_MS = 2_000;
  */
 export class NodeFileSystem implements FileSystem {
   private readonly inlineCalls = new InlineCalls();
+  private readonly writesInCachedMode = new CachedWrites();
   private boot: Promise<string | undefined> | undefined;
 
   /**
@@ -87,7 +89,8 @@ export class NodeFileSystem implements FileSystem {
         );
     if (CREATING_MODES.has(mode)) keepDirectoryOwner(path);
     const writesThrough = WRITES_THROUGH && mode === OpenMode.WRITE_THROUGH ? this.inlineWrites : undefined;
-    return new NodeFile(path, fd, this.inlineCalls, writesThrough, this.cachedWrites, this.nowMs);
+    const cachedWrites = mode === OpenMode.CACHED ? this.writesInCachedMode : this.cachedWrites;
+    return new NodeFile(path, fd, this.inlineCalls, writesThrough, cachedWrites, this.nowMs);
   }
 
   async list(path: string): Promise<readonly DirectoryEntry[]> {

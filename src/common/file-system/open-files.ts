@@ -4,6 +4,7 @@ import { HandleReclaimingFileSystem } from './handle-reclaiming.file-system.js';
 
 interface OpenFile {
   readonly path: string;
+  readonly mode: OpenMode;
   readonly file: Promise<File>;
   users: number;
   discarded: boolean;
@@ -32,7 +33,8 @@ const IDLE_CLOSE_BATCH = 64;
 export class OpenFiles {
   /** The file system for other operations that need a handle. If none is free, it closes idle files and retries. */
   readonly fileSystem: FileSystem;
-  private readonly open = new Map<string, OpenFile>();
+  /** By mode and path. */
+  private readonly open = new Map<OpenMode, Map<string, OpenFile>>();
   /** Files not in use, least recently used first. */
   private readonly idle = new Set<OpenFile>();
   private readonly closing = new Set<Promise<void>>();
@@ -47,12 +49,12 @@ export class OpenFiles {
     this.fileSystem = new HandleReclaimingFileSystem(fileSystem, () => this.closeSomeIdle());
   }
 
-  /** Runs `work` on the existing file at `path`. The file stays open at least that long. */
-  async use<T>(path: string, work: (file: File) => Promise<T>): Promise<T> {
+  /** Runs `work` on the existing file at `path`. The file stays open at least that long, once for each mode. */
+  async use<T>(path: string, work: (file: File) => Promise<T>, mode: OpenMode = OpenMode.WRITE_THROUGH): Promise<T> {
     // After the close, another process may own the files. Work in flight may still finish.
     if (this.closed && this.users === 0)
       throw new MmmqError(ErrorCode.CLOSED, `cannot access ${path}: the broker is stopped`);
-    const entry = this.acquire(path);
+    const entry = this.acquire(path, mode);
     try {
       return await work(await entry.file);
     } finally {
@@ -60,10 +62,12 @@ export class OpenFiles {
     }
   }
 
-  /** Drops the cached handle, so the next use reopens the file. Current users keep it until they finish. */
+  /** Drops the cached handles, so the next use reopens the file. Current users keep theirs until they finish. */
   discard(path: string): void {
-    const entry = this.open.get(path);
-    if (entry !== undefined) this.evict(entry);
+    for (const byPath of this.open.values()) {
+      const entry = byPath.get(path);
+      if (entry !== undefined) this.evict(entry);
+    }
   }
 
   /** Like {@link discard}, and waits until an idle file is closed. Windows cannot replace a file that is open. */
@@ -76,22 +80,24 @@ export class OpenFiles {
   async closeAll(): Promise<void> {
     this.closed = true;
     if (this.users > 0) await new Promise<void>((resolve) => (this.onLastRelease = resolve));
-    for (const entry of this.open.values()) this.evict(entry);
+    for (const byPath of this.open.values()) for (const entry of byPath.values()) this.evict(entry);
     await Promise.all(this.closing);
   }
 
-  private acquire(path: string): OpenFile {
-    let entry = this.open.get(path);
+  private acquire(path: string, mode: OpenMode): OpenFile {
+    let entry = this.open.get(mode)?.get(path);
     if (entry === undefined) {
       const opened: OpenFile = {
         path,
-        file: this.fileSystem.open(path, OpenMode.WRITE_THROUGH),
+        mode,
+        file: this.fileSystem.open(path, mode),
         users: 0,
         discarded: false,
       };
       // Do not cache a failed open: the next use retries.
       opened.file.catch(() => this.evict(opened));
-      this.open.set(path, opened);
+      const byPath = this.open.get(mode) ?? new Map<string, OpenFile>();
+      this.open.set(mode, byPath.set(path, opened));
       entry = opened;
     }
     this.idle.delete(entry);
@@ -139,7 +145,7 @@ export class OpenFiles {
   private evict(entry: OpenFile): void {
     if (entry.discarded) return;
     entry.discarded = true;
-    this.open.delete(entry.path);
+    this.open.get(entry.mode)?.delete(entry.path);
     this.idle.delete(entry);
     if (entry.users === 0) this.close(entry);
   }

@@ -86,11 +86,11 @@ export class CheckpointStore extends FileStore {
 
   /**
    * Overwrites the offset in the page cache. Eight aligned bytes reach the disk whole, so a power failure leaves one of
-   * the offsets since the last {@link write}. The cached handles write through, so it opens its own.
+   * the offsets since the last {@link write}. The usual handle writes through, so this keeps a second one open.
    */
   writeUnsynced(path: string, nextOffset: number): Promise<void> {
     const bytes = encodeCheckpoint(nextOffset);
-    return withFile(this.fileSystem, path, OpenMode.EXISTING, (file) => writeFully(file, bytes, 0));
+    return this.reopenOnError(path, () => this.use(path, (file) => writeFully(file, bytes, 0), OpenMode.CACHED));
   }
 
   /**

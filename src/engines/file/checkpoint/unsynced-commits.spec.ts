@@ -73,6 +73,25 @@ describe('a commit that may stay unsynced', () => {
     expect([...found]).toEqual(['first 0, checkpoint 0', 'first 0, checkpoint 6', 'first 6, checkpoint 6']);
   });
 
+  it('costs one write, on a file that stays open', async () => {
+    const { disk, checkpoints } = await open();
+    await checkpoints.load('d');
+    disk.calls.length = 0;
+    for (const nextOffset of [1, 2, 3]) await checkpoints.commit('d', { nextOffset }, true);
+    const calls = disk.calls.filter(({ path }) => path.endsWith('.checkpoint'));
+    expect(calls.map(({ operation }) => operation)).toEqual(['open', 'write', 'write', 'write']);
+  });
+
+  it('reaches the new file of a dispatcher that was forgotten', async () => {
+    const { disk, checkpoints } = await open();
+    await checkpoints.load('d');
+    await checkpoints.commit('d', { nextOffset: 6 }, true);
+    await checkpoints.forget('d');
+    await checkpoints.load('d');
+    await checkpoints.commit('d', { nextOffset: 2 }, true);
+    expect(await (await open(disk.state)).log.committed('d')).toBe(2);
+  });
+
   it('is not put back by a trim that syncs it beside a seek', async () => {
     const { disk, log, checkpoints } = await open();
     await checkpoints.load('d');
