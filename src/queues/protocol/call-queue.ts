@@ -44,6 +44,7 @@ interface Moment {
 }
 
 interface Pending {
+  readonly seq: number;
   readonly name: string;
   readonly text: string;
   readonly resolve: (result: unknown) => void;
@@ -56,15 +57,31 @@ interface Pending {
   mayHaveRun: boolean;
 }
 
+/** A request that was sent. */
+interface Sent {
+  readonly calls: readonly Pending[];
+  readonly beganAt: Moment;
+  /** Once it has ended, the calls to send again. */
+  readonly again: readonly Pending[];
+  /** Resolves with why those calls must wait, if they must. */
+  readonly ended: Promise<Error | undefined>;
+}
+
 /**
  * The calls of one client. Those that arrive while a request is in flight form the next request, as in a group commit.
  * That keeps their order through any number of repeats and servers.
+ *
+ * An add would thus wait for one commit more than it needs. So a second request of adds may follow one in flight, if
+ * the server offers to keep their order.
  */
 export class CallQueue {
   /** The start of each request. */
   readonly #head: string;
   #pending: Pending[] = [];
-  #inFlight: readonly Pending[] = [];
+  /** At most two, the older one first. */
+  readonly #inFlight: Sent[] = [];
+  #serverTakesMore = false;
+  #onCall: (() => void) | undefined;
   #lastSeq = 0;
   #isSending = false;
   #failures = 0;
@@ -92,7 +109,7 @@ export class CallQueue {
    */
   get hasChanges(): boolean {
     const isChange = ({ name }: Pending): boolean => name !== 'recoverStalled' && !isRead(name as OperationName);
-    return this.#inFlight.some(isChange) || this.#pending.some(isChange);
+    return this.#inFlight.some(({ calls }) => calls.some(isChange)) || this.#pending.some(isChange);
   }
 
   get isFailing(): boolean {
@@ -102,8 +119,19 @@ export class CallQueue {
   call(name: string, queue: string, args: readonly unknown[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
       this.#lastSeq += 1;
-      const text = stringify([this.#lastSeq, name, queue, args]);
-      this.#pending.push({ name, text, resolve, reject, failingSince: undefined, isRepeat: false, mayHaveRun: false });
+      const seq = this.#lastSeq;
+      const text = stringify([seq, name, queue, args]);
+      this.#pending.push({
+        seq,
+        name,
+        text,
+        resolve,
+        reject,
+        failingSince: undefined,
+        isRepeat: false,
+        mayHaveRun: false,
+      });
+      this.#onCall?.();
       if (this.#isSending) return;
       this.#isSending = true;
       // A request carries the calls of many callers.
@@ -125,11 +153,7 @@ export class CallQueue {
     while (this.#pending.length > 0) {
       // Lets the callers that were just released join the request.
       await nextTurn();
-      const beganAt = this.#now();
-      const batch = this.#nextBatch();
-      this.#inFlight = batch;
-      const failure = await this.#send(batch, cutOff);
-      this.#inFlight = [];
+      const { failure, beganAt } = await this.#sendSeries(cutOff);
       if (failure === undefined) {
         this.#failures = 0;
         this.#timeouts = 0;
@@ -138,6 +162,55 @@ export class CallQueue {
     clearTimeout(timer);
     signal?.removeEventListener('abort', onAbort);
     this.#isSending = false;
+  }
+
+  /** Sends a request and all that may follow it. Once none is in flight, it puts their unsettled calls back. */
+  async #sendSeries(cutOff: WaitEnd): Promise<{ failure: Error | undefined; beganAt: Moment }> {
+    let followersEnd: WaitEnd | undefined;
+    let oldest = this.#begin(cutOff);
+    while (this.#mayBeFollowed(oldest) && (await this.#hasAddsBeforeEndOf(oldest))) {
+      followersEnd ??= new WaitEnd();
+      const follower = this.#begin(followersEnd, oldest);
+      await oldest.ended;
+      if (oldest.again.length > 0) break;
+      this.#inFlight.shift();
+      oldest = follower;
+    }
+    const failure = await oldest.ended;
+    // The wait for a follower's own timeout would delay the repeat, and the caller's deadline.
+    if (failure !== undefined) followersEnd?.end();
+    const followerFailure = await this.#inFlight[1]?.ended;
+    const again = this.#inFlight.splice(0).flatMap((sent) => sent.again);
+    if (again.length > 0) this.#pending = again.concat(this.#pending);
+    return { failure: failure ?? followerFailure, beganAt: oldest.beganAt };
+  }
+
+  /**
+   * Only adds follow adds. A request that changes nothing has no receipt, and its repeat must not run after a later
+   * call on which its outcome depends. A worker's call is held after a storage error, so a later one could pass it.
+   */
+  #mayBeFollowed({ calls }: Sent): boolean {
+    const isProducer = this.options.storageRetry === undefined;
+    return this.#serverTakesMore && this.#failures === 0 && isProducer && calls.every(isNewAdd);
+  }
+
+  /** Waits for the next calls, or for the end of the request. */
+  async #hasAddsBeforeEndOf(sent: Sent): Promise<boolean> {
+    let hasEnded = false;
+    const ended = sent.ended.then(() => (hasEnded = true));
+    if (this.#pending.length === 0) await Promise.race([ended, new Promise<void>((wake) => (this.#onCall = wake))]);
+    this.#onCall = undefined;
+    // Lets the other callers of this turn join the request.
+    if (!hasEnded) await nextTurn();
+    return !hasEnded && this.#pending.slice(0, MAX_CALLS).every(isNewAdd);
+  }
+
+  #begin(cutOff: WaitEnd, followed?: Sent): Sent {
+    const calls = this.#nextBatch();
+    const again: Pending[] = [];
+    const sent = { calls, again, beganAt: this.#now(), ended: this.#send(calls, again, cutOff, followed) };
+    this.#inFlight.push(sent);
+    return sent;
   }
 
   #now(): Moment {
@@ -156,19 +229,32 @@ export class CallQueue {
     return batch;
   }
 
-  /** Settles the calls, or puts them back. @returns why they must wait */
-  async #send(batch: Pending[], cutOff: WaitEnd): Promise<Error | undefined> {
-    const again: Pending[] = [];
+  #textOf(batch: readonly Pending[], followed: Sent | undefined): string {
+    const calls = batch.map(({ text }) => text).join();
+    if (followed !== undefined) {
+      const head = this.#head.replace('"kind":"calls"', '"kind":"more"');
+      return `${head}${calls}],"follows":[${followed.calls[0]?.seq},${followed.calls.at(-1)?.seq}]}`;
+    }
+    const mark = batch.some(({ isRepeat }) => isRepeat) ? ',"isRepeat":true' : '';
+    return `${this.#head}${calls}]${mark}}`;
+  }
+
+  /** Settles the calls, or adds them to `again`. @returns why they must wait */
+  async #send(batch: Pending[], again: Pending[], cutOff: WaitEnd, followed?: Sent): Promise<Error | undefined> {
+    const timeouts = this.#timeouts;
     const beganAtMs = monotonicMs();
-    let timeoutMs = this.timing.responseMs * 2 ** Math.min(this.#timeouts, MAX_TIMEOUT_DOUBLINGS);
+    let timeoutMs = this.timing.responseMs * 2 ** Math.min(timeouts, MAX_TIMEOUT_DOUBLINGS);
     try {
-      const mark = batch.some(({ isRepeat }) => isRepeat) ? ',"isRepeat":true' : '';
-      const request = `${this.#head}${batch.map(({ text }) => text).join()}]${mark}}`;
+      const request = this.#textOf(batch, followed);
       timeoutMs += request.length / TIMEOUT_LENGTH_PER_MS;
       const response = await this.link.exchange(request, timeoutMs, cutOff);
-      return this.#settle(batch, response, again);
+      this.#serverTakesMore = response.takesMore === true;
+      const failure = this.#settle(batch, response, again);
+      if (followed !== undefined && response.outcomes !== undefined) markMayHaveRun(again);
+      return failure;
     } catch (error) {
-      if (monotonicMs() - beganAtMs > timeoutMs / 2) this.#timeouts += 1;
+      this.#serverTakesMore = false;
+      if (monotonicMs() - beganAtMs > timeoutMs / 2) this.#timeouts = timeouts + 1;
       const kind = kindOf(error);
       const [only] = batch;
       if (kind === 'too-large' && batch.length === 1 && only !== undefined) {
@@ -176,6 +262,11 @@ export class CallQueue {
         return undefined;
       }
       again.push(...batch);
+      if (followed !== undefined && kind === 'permanent') {
+        // An older server has taken over. It gets the calls in an ordinary request.
+        markMayHaveRun(again);
+        return undefined;
+      }
       const mayHaveArrived = kind === 'temporary' && !(error instanceof NotSentError);
       if (mayHaveArrived)
         for (const call of batch) {
@@ -186,8 +277,7 @@ export class CallQueue {
       this.#maxCalls = Math.ceil(batch.length / 2);
       return undefined;
     } finally {
-      if (again.length > 0) this.#pending = again.concat(this.#pending);
-      else this.#maxCalls = Math.min(MAX_CALLS, this.#maxCalls + 1);
+      if (again.length === 0) this.#maxCalls = Math.min(MAX_CALLS, this.#maxCalls + 1);
     }
   }
 
@@ -279,6 +369,15 @@ export class CallQueue {
   #rejectAll(errorOf: (call: Pending) => unknown): void {
     for (const call of this.#pending.splice(0)) call.reject(errorOf(call));
   }
+}
+
+function isNewAdd({ name, mayHaveRun }: Pending): boolean {
+  return name === 'addJobs' && !mayHaveRun;
+}
+
+/** A directory's transport sends a request to each new owner. One may decline a follower that the last one has run. */
+function markMayHaveRun(calls: readonly Pending[]): void {
+  for (const call of calls) call.mayHaveRun = true;
 }
 
 /** A repeat may be rejected although the original has run, so the outcome of such a call is unknown. */

@@ -38,8 +38,13 @@ export interface CallsRequest {
   /** Set if an earlier request with one of these calls got no response, and may still arrive. */
   readonly isRepeat?: boolean | undefined;
   readonly limits: Partial<QueueLimits>;
-  /** Begins with the oldest call that the client still waits for. */
+  /** Without `follows`, it begins with the oldest call that the client still waits for. */
   readonly calls: readonly WireCall[];
+  /**
+   * The first and the last call of the client's request in flight. No call runs unless that request has begun. An older
+   * server would ignore this field, so it travels with the kind `more`, which that server rejects.
+   */
+  readonly follows?: readonly [first: number, last: number] | undefined;
 }
 
 export interface WaitRequest {
@@ -80,6 +85,8 @@ export interface WireResponse {
   readonly protocol: number;
   /** Changes when another process serves the queues. */
   readonly server: string;
+  /** Whether the server takes the kind `more`. */
+  readonly takesMore?: boolean;
   readonly outcomes?: readonly Outcome[];
   readonly clients?: readonly ConnectedClient[];
   /** Set with `status` if the request has failed as a whole. */

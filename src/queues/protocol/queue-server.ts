@@ -36,6 +36,8 @@ import { readRequest } from './request.reader.js';
 
 const DEFAULT_MAX_REQUEST_BYTES = 384 * 1024 * 1024;
 const DEFAULT_MAX_LONG_POLLS = 10_000;
+/** Beyond this, the server forgets what its clients have begun. Each then sends at most one request again. */
+const MAX_FOLLOWED_CLIENTS = 10_000;
 /**
  * How long a worker's call waits here while the storage fails. Its client then sends it again, with its newer calls.
  */
@@ -53,6 +55,11 @@ export interface QueueServerOptions {
   readonly maxRequestBytes?: number | undefined;
   /** Default 10,000. */
   readonly maxLongPolls?: number | undefined;
+  /**
+   * Lets a request of adds follow one in flight. The queues must run the calls of different requests in the order of
+   * their arrival. A `QueueStore` does, and PostgreSQL does not.
+   */
+  readonly takesMore?: boolean | undefined;
 }
 
 /** Serves the job protocol for one store, over any transport. See docs/internals/job-protocol.md. */
@@ -63,6 +70,8 @@ export class QueueServer {
   /** The long polls, each with its connection. */
   readonly #polls = new Map<WaitEnd, object | undefined>();
   readonly #holds = new Set<WaitEnd>();
+  /** By client, the last call of the last request that has begun here. Empty without `takesMore`. */
+  readonly #lastBegun = new Map<string, number | undefined>();
   #isClosed = false;
 
   /** @param queues a `QueueStore`, or what passes the options of each client on to one */
@@ -138,7 +147,14 @@ export class QueueServer {
   }
 
   async #call(request: CallsRequest, memory: Reservation, context: RequestContext): Promise<QueueResponse> {
+    const { client, calls, isWorker, isRepeat, follows } = request;
+    if (follows !== undefined && this.#lastBegun.get(client) !== follows[1])
+      return this.#responseWith(
+        STATUS.ok,
+        calls.map(() => `[${AGAIN}]`),
+      );
     context.admit?.(newJobsOf(request));
+    this.#noteBegun(request);
     const hold = new WaitEnd(HELD);
     let timer: NodeJS.Timeout | undefined;
     let storageError: Error | undefined;
@@ -146,9 +162,10 @@ export class QueueServer {
       storageError = error;
       timer ??= setTimeout(() => hold.end(), HOLD_MS);
     };
-    const { client, calls, isWorker, isRepeat } = request;
-    const floor = calls[0]?.[0] ?? 0;
-    let seq = floor;
+    const firstSeq = calls[0]?.[0] ?? 0;
+    // The request in flight may be repeated, so its receipts must stay.
+    const floor = follows?.[0] ?? firstSeq;
+    let seq = firstSeq;
     const newCall = (): AnyCall =>
       this.queues.client({
         limits: this.#limitsOf(request),
@@ -179,7 +196,7 @@ export class QueueServer {
       const finished = calls.slice(reason.claimed === undefined ? 1 : 0);
       for (const [, , , unneeded] of finished) (unneeded as unknown[]).length = 0;
       memory.set(heapBytesOfJson(Buffer.from(stringify(args))));
-      seq = floor;
+      seq = firstSeq;
       const result = whenThereIsRoom(reason, [name, queue, args], newCall, memory, context.signal);
       const [first] = await Promise.allSettled([result]);
       settled[0] = first;
@@ -203,7 +220,18 @@ export class QueueServer {
       responseLength += text.length;
       return text;
     });
-    return this.#response(status, `,"outcomes":[${outcomes.join()}]`);
+    return this.#responseWith(status, outcomes);
+  }
+
+  #noteBegun({ client, calls, isWorker }: CallsRequest): void {
+    if (this.options.takesMore !== true || isWorker) return;
+    if (this.#lastBegun.size >= MAX_FOLLOWED_CLIENTS) this.#lastBegun.clear();
+    this.#lastBegun.set(client, calls.at(-1)?.[0]);
+  }
+
+  #responseWith(status: number, outcomes: readonly string[]): QueueResponse {
+    const offer = this.options.takesMore === true ? ',"takesMore":true' : '';
+    return this.#response(status, `${offer},"outcomes":[${outcomes.join()}]`);
   }
 
   /** @throws if the store has closed. The client repeats the whole request, for the next store. */

@@ -59,9 +59,10 @@ const client = pick<ConnectedClient>({
   connectedAtMs: finite,
 });
 
-const kind = pick({ kind: oneOf(['calls', 'wait', 'presence', 'clients']) });
+const kind = pick({ kind: oneOf(['calls', 'more', 'wait', 'presence', 'clients']) });
+const follows = pick({ follows: tupleOf<[number, number]>(natural, natural) });
 const REQUESTS = {
-  calls: pick<CallsRequest>({
+  calls: pick<Omit<CallsRequest, 'follows'>>({
     kind: () => 'calls',
     client: uniqueId,
     isWorker: flag,
@@ -69,6 +70,7 @@ const REQUESTS = {
     limits: (value) => optional(limits)(value) ?? {},
     calls: listOf(tupleOf<WireCall>(natural, text, text, listOf(anything)), MAX_CALLS),
   }),
+  more: (value: unknown): CallsRequest => ({ ...REQUESTS.calls(value), ...follows(value) }),
   wait: pick<WaitRequest>({
     kind: () => 'wait',
     queue: queueName,
