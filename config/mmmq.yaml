@@ -65,6 +65,10 @@ mmmq:
       # Guarantees one process, even in a deploy, so that a mount without a lock between machines is accepted.
       # Must be true or false. Set by MMMQ_BROKER_STORAGE_SINGLE_PROCESS.
       single-process: false
+      # Syncs once per write instead of twice; after a power failure, media damage near the end of a log cuts
+      # it.
+      # Must be true or false. Set by MMMQ_BROKER_STORAGE_DEFER_INDEX_SYNC.
+      defer-index-sync: false
     segment:
       # Size in bytes at which a new segment starts; the last message of a segment may exceed it.
       # Must be an integer from 1 to 1099511627776. Set by MMMQ_BROKER_SEGMENT_MAX_BYTES.

@@ -107,7 +107,13 @@ async function loadBullmq(origin: string): Promise<typeof import('../bullmq/inde
 function locationOf({ broker: { postgres, storage }, lockWaitMs }: LocalSettings): MmmqConnectionOptions {
   // The events have warned of an ephemeral directory.
   if (postgres === undefined)
-    return { dir: storage.rootDir, lockWaitMs, singleProcess: storage.singleProcess, warnIfEphemeral: false };
+    return {
+      dir: storage.rootDir,
+      lockWaitMs,
+      singleProcess: storage.singleProcess,
+      deferIndexSync: storage.deferIndexSync,
+      warnIfEphemeral: false,
+    };
   const { url, schema, timeoutMs, pollIntervalMs, maxJobConnections } = postgres;
   const { password } = postgres as { readonly password?: () => string | Promise<string> };
   return { postgres: { url, schema, password, timeoutMs, pollIntervalMs, maxConnections: maxJobConnections } };

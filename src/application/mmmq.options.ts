@@ -24,6 +24,11 @@ export interface DirectoryStore {
    * other machines, such as Cloud Storage FUSE or NFS with `nolock`, is then accepted. Default false.
    */
   readonly singleProcess?: boolean | undefined;
+  /**
+   * Whether a write waits for one sync instead of two. No crash loses an acknowledged write either way. But after a
+   * power failure, media damage in a log's last 1,024 entries cuts the log there, with a warning. Default true.
+   */
+  readonly deferIndexSync?: boolean | undefined;
   readonly postgres?: undefined;
 }
 

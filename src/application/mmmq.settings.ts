@@ -61,6 +61,7 @@ const MOVED: Readonly<Record<string, string>> = {
   lockWaitMs: 'store.lockWaitMs',
   warnIfEphemeral: 'store.warnIfEphemeral',
   singleProcess: 'store.singleProcess',
+  deferIndexSync: 'store.deferIndexSync',
   queues: 'jobs.limits',
   listen: 'work',
   onListenerError: 'onError',

@@ -6,7 +6,7 @@ import type { DirectoryStore, MmmqOptions } from './mmmq.options.js';
 const DEFAULT_DIRECTORY = './data';
 const FORMS = "a directory such as './data', or a URL such as postgres://user:password@host:5432/database";
 const UNSET = `check that its environment variable is set. It must be ${FORMS}`;
-const DIRECTORY_OPTIONS = ['dir', 'lockWaitMs', 'reserveBytes', 'warnIfEphemeral', 'singleProcess'];
+const DIRECTORY_OPTIONS = ['dir', 'lockWaitMs', 'reserveBytes', 'warnIfEphemeral', 'singleProcess', 'deferIndexSync'];
 
 const POSTGRES_URL = /^postgres(ql)?:/;
 /** What an unset variable leaves in a template string, and a variable that nothing has expanded. */
@@ -51,8 +51,12 @@ function onDirectory(
   rules: OptionRules,
 ): LocalOptions {
   if (ADDRESS.test(dir.replace(WINDOWS_DRIVE, ''))) throw rules.invalid(option, undefined, addressRule(dir));
-  const { reserveBytes, warnIfEphemeral, singleProcess } = storage;
-  return { shared: true, lockWaitMs, storage: { rootDir: dir, reserveBytes, warnIfEphemeral, singleProcess } };
+  const { reserveBytes, warnIfEphemeral, singleProcess, deferIndexSync = true } = storage;
+  return {
+    shared: true,
+    lockWaitMs,
+    storage: { rootDir: dir, reserveBytes, warnIfEphemeral, singleProcess, deferIndexSync },
+  };
 }
 
 function addressRule(address: string): string {

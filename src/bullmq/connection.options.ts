@@ -69,6 +69,12 @@ export interface DirectoryConnection extends CommonConnectionOptions {
    * other machines, such as Cloud Storage FUSE or NFS with `nolock`, is then accepted. Default false.
    */
   readonly singleProcess?: boolean | undefined;
+  /**
+   * Whether a write waits for one sync instead of two. No crash loses an acknowledged write either way. But after a
+   * power failure, media damage in a log's last 1,024 entries cuts the log there, with a warning. Default false.
+   * Beside a broker on the directory, that broker's setting applies.
+   */
+  readonly deferIndexSync?: boolean | undefined;
   readonly memory?: undefined;
   readonly url?: undefined;
   readonly postgres?: undefined;
@@ -171,7 +177,7 @@ const LIMIT_RULES = Object.fromEntries(
 
 /** The options that go with each kind of connection. */
 const KINDS = {
-  dir: ['serve', 'lockWaitMs', 'warnIfEphemeral', 'singleProcess'],
+  dir: ['serve', 'lockWaitMs', 'warnIfEphemeral', 'singleProcess', 'deferIndexSync'],
   memory: [],
   url: ['token', 'retryForMs'],
   postgres: [],
@@ -243,14 +249,26 @@ function nameOf(option: string, name: unknown, rules: OptionRules): string {
 }
 
 function directoryOf(options: DirectoryConnection, rules: OptionRules): Location {
-  const { dir, serve = true, lockWaitMs, warnIfEphemeral = true, singleProcess = false } = options;
+  const {
+    dir,
+    serve = true,
+    lockWaitMs,
+    warnIfEphemeral = true,
+    singleProcess = false,
+    deferIndexSync = false,
+  } = options;
   const problem = directoryProblem(nameOf('dir', dir, rules));
   if (problem !== undefined)
     throw rules.invalid('dir', dir, `${problem}; set dir to a directory that this process can write to or create`);
-  for (const [option, value] of Object.entries({ serve, warnIfEphemeral, singleProcess }))
+  for (const [option, value] of Object.entries({ serve, warnIfEphemeral, singleProcess, deferIndexSync }))
     if (typeof value !== 'boolean') throw rules.invalid(option, value, 'must be true or false');
   if (singleProcess) guaranteeSingleProcess(dir);
-  return { dir: realPathOf(dir), serve, lockWaitMs: rules.integer('lockWaitMs', lockWaitMs, LOCK_WAIT) };
+  return {
+    dir: realPathOf(dir),
+    serve,
+    deferIndexSync,
+    lockWaitMs: rules.integer('lockWaitMs', lockWaitMs, LOCK_WAIT),
+  };
 }
 
 function brokerOf({ url, token, retryForMs }: BrokerConnection, rules: OptionRules): Location {

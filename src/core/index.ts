@@ -22,7 +22,7 @@ export {
   QueueTarget,
   type DeliveryTarget,
 } from './delivery-target.js';
-export { dispatcherNameProblem } from './dispatcher-name.js';
+export { dispatcherNameProblem, OPEN_INDEX_NAME } from './dispatcher-name.js';
 export { CallHeader, type CallReport, timeoutMessage } from './call-report.js';
 export { assertCheckpoint, fencedError } from './checkpoint.js';
 export { controlChangeOf, isControlKey } from './control-change.js';

@@ -12,6 +12,8 @@ import { costsOf, operationsAt, preload, programs, publishesTo } from './support
  */
 const JOBS = { add: 2, concurrentAdds: 2, bulk: 2, take: 2, complete: 2, process: 2 };
 const MESSAGES = { publish: 2, concurrentPublishes: 2, batch: 2 };
+/** The first appends of a log always sync twice. */
+const WARM_UP_APPENDS = 32;
 
 const problem = straceProblem();
 const describeTraced = problem === undefined ? describe : describe.skip;
@@ -47,6 +49,22 @@ describeTraced(`syncs${problem === undefined ? '' : ` (skipped: ${problem})`}`, 
   it('per publish of LocalModule', async () => {
     const url = await start('operations', { local: {} }, traced);
     expect(await costsOf(operationsAt(url, Object.keys(MESSAGES)), syncs)).toEqual(MESSAGES);
+  });
+
+  it.each([
+    ['publish of MmmqModule', { mmmq: {} }, MESSAGES, 1],
+    [
+      'publish of MmmqModule without deferIndexSync',
+      { mmmq: { store: { dir: 'data', deferIndexSync: false } } },
+      MESSAGES,
+      2,
+    ],
+    ['job with deferIndexSync', { queues: { dir: 'data', deferIndexSync: true } }, JOBS, 1],
+  ])('per %s', async (_, settings, usual, count) => {
+    const names = Object.keys(usual);
+    const operations = operationsAt(await start('operations', settings, traced), names);
+    for (let done = 0; done < WARM_UP_APPENDS; done += 1) await operations[names[0]]();
+    expect(await costsOf(operations, syncs)).toEqual(Object.fromEntries(names.map((name) => [name, count])));
   });
 
   it('per job of BullMQ on a directory', async () => {

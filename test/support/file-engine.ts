@@ -1,6 +1,7 @@
 import type { LoggerService } from '@nestjs/common';
 import { CheckpointStore } from '../../src/engines/file/checkpoint/index.js';
 import { FileEngine } from '../../src/engines/file/file-engine.js';
+import type { DeferralLimits } from '../../src/engines/file/index-deferral.js';
 import { OffsetIndexStore, SegmentStore } from '../../src/engines/file/segment/index.js';
 import type { Clock } from '../../src/common/async/index.js';
 import { NodeFileSystem, type FileSystem, OpenFiles } from '../../src/common/file-system/index.js';
@@ -13,6 +14,8 @@ export interface TestEngineOptions {
   readonly reserveBytes?: number;
   readonly maxOpenFiles?: number;
   readonly clock?: Clock;
+  /** Turns `deferIndexSync` on, with these limits. */
+  readonly deferralLimits?: DeferralLimits | undefined;
 }
 
 /** Creates a file engine as StorageModule does, and records its log. */
@@ -34,9 +37,15 @@ export function fileEngine(rootDir: string, options: TestEngineOptions = {}): { 
       offsetIndexes: new OffsetIndexStore(files),
       checkpoints: new CheckpointStore(files.fileSystem, files),
       logger,
+      deferralLimits: options.deferralLimits,
       ...(options.clock === undefined ? {} : { clock: options.clock }),
     },
-    { rootDir, segmentMaxBytes: options.segmentMaxBytes ?? 64 * 1024 * 1024, reserveBytes: options.reserveBytes ?? 0 },
+    {
+      rootDir,
+      segmentMaxBytes: options.segmentMaxBytes ?? 64 * 1024 * 1024,
+      reserveBytes: options.reserveBytes ?? 0,
+      deferIndexSync: options.deferralLimits !== undefined,
+    },
   );
   return { engine, log };
 }

@@ -80,6 +80,11 @@ export const BROKER_ROWS = {
     rule: boolean(),
     meaning: 'Guarantees one process, even in a deploy, so that a mount without a lock between machines is accepted',
   },
+  'mmmq.broker.storage.defer-index-sync': {
+    default: false,
+    rule: boolean(),
+    meaning: 'Syncs once per write instead of twice; after a power failure, media damage near the end of a log cuts it',
+  },
   'mmmq.broker.segment.max-bytes': {
     default: 67_108_864,
     rule: integer(1, TIB),

@@ -34,7 +34,13 @@ describe('broker options', () => {
     const expected = {
       engine: 'file',
       shutdownGraceMs: 5000,
-      storage: { rootDir: resolve('./data'), reserveBytes: 4 * MiB, warnIfEphemeral: true, singleProcess: false },
+      storage: {
+        rootDir: resolve('./data'),
+        reserveBytes: 4 * MiB,
+        warnIfEphemeral: true,
+        singleProcess: false,
+        deferIndexSync: false,
+      },
       segment: { maxBytes: 64 * MiB },
       message: { maxBytes: MiB },
       batch: { maxMessages: 10_000, maxBytes: 16 * MiB },

@@ -90,6 +90,13 @@ export class StorageSettings {
    */
   @Checked('mmmq.broker.storage.single-process')
   readonly singleProcess: boolean = SETTINGS['mmmq.broker.storage.single-process'].default;
+
+  /**
+   * Whether a write waits for one sync instead of two. No crash loses an acknowledged write either way. But after a
+   * power failure, media damage in a log's last 1,024 entries cuts the log there, with a warning. Default false.
+   */
+  @Checked('mmmq.broker.storage.defer-index-sync')
+  readonly deferIndexSync: boolean = SETTINGS['mmmq.broker.storage.defer-index-sync'].default;
 }
 
 export class SegmentSettings {

@@ -65,6 +65,7 @@ export class StorageModule {
             const storage = {
               rootDir: broker.storage.rootDir,
               reserveBytes: broker.storage.reserveBytes,
+              deferIndexSync: broker.storage.deferIndexSync,
               segmentMaxBytes: broker.segment.maxBytes,
               lockWaitMs,
             };

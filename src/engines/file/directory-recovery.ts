@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { LoggerService } from '@nestjs/common';
 import { FileError, isStray, type FileSystem } from '../../common/file-system/index.js';
 import { isInternalLog, MmmqError, QUEUES_LOG, topicProblem } from '../../core/index.js';
-import type { CheckpointStore } from './checkpoint/index.js';
+import { type CheckpointStore, removeOpenIndexMarker } from './checkpoint/index.js';
 import { FileTopicLog, type FileTopicLogDependencies } from './file-topic-log.js';
 import { forEachTopic } from './for-each-topic.js';
 import { problemInPlaceOfTopic } from './in-place-of-topic.js';
@@ -98,7 +98,8 @@ export class DirectoryRecovery {
     for (const step of findings.repairs) {
       if (step.kind !== 'trim') logger.warn(`recovery of ${step.path}: ${step.reason}`);
       try {
-        await repair.apply(step);
+        if (step.kind === 'fill') await this.logDeps.reserve.useForRecovery(() => repair.apply(step));
+        else await repair.apply(step);
       } catch (error) {
         if (step.kind !== 'create' || !(error instanceof FileError) || !error.isDiskFull) throw error;
         // A full disk must not block reads, so remove the unpaired file, which needs no space. It cannot stay: if the
@@ -119,6 +120,10 @@ export class DirectoryRecovery {
     const { hasCheckpointsDirectory } = findings;
     const sync = new TopicSync(fileSystem, segments);
     const isSynced = await sync.sync({ dir, last, lastCommitStart, hasCheckpointsDirectory }, synced);
+    if (findings.isIndexOpen && isSynced) {
+      this.synced.forgetStamps(topic);
+      await removeOpenIndexMarker(checkpoints, dir);
+    }
     return new FileTopicLog(this.logDeps, topic, dir, {
       segments: segmentsFound,
       checkpoints: findings.checkpoints,

@@ -56,6 +56,7 @@ export class DiskReserve {
   /** The path is taken by something else, or the file is not writable. Treated like a reserve of 0 bytes. */
   private isUnusable = false;
   private releasing: Promise<boolean> | undefined;
+  private releasedForRecovery: Promise<boolean> | undefined;
   private filling: Promise<boolean> | undefined;
   /** The size of the borrowing writes in flight, which the free space may not show yet. */
   private borrowedBytes = 0;
@@ -198,6 +199,17 @@ export class DiskReserve {
       if (!(diskError instanceof FileError) || !diskError.isDiskFull) throw error;
       if (!(await this.releaseFor(diskError, releasesBefore)) || diskError !== error) throw error;
       return work();
+    }
+  }
+
+  /** Like {@link use}, before {@link prepare}. It releases the file that the last process has left. */
+  async useForRecovery(work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (!(error instanceof FileError) || !error.isDiskFull || this.isFilled) throw error;
+      if ((await this.size()) === undefined || !(await (this.releasedForRecovery ??= this.truncate()))) throw error;
+      await work();
     }
   }
 

@@ -27,7 +27,9 @@ import { DirectoryRecovery, type RecoveryDependencies } from './directory-recove
 import { DiskReserve, mayUseReserve } from './disk-reserve.js';
 import type { FileTopicLog, FileTopicLogDependencies } from './file-topic-log.js';
 import { forEachTopic } from './for-each-topic.js';
+import { DEFERRAL_LIMITS, type DeferralLimits } from './index-deferral.js';
 import { LogExtents, SyncedTopics } from './recovery/index.js';
+import { ThreadPoolWatch } from './thread-pool-watch.js';
 
 export interface FileEngineOptions {
   /** The parent of the topic directories. Created if missing. */
@@ -35,6 +37,8 @@ export interface FileEngineOptions {
   readonly segmentMaxBytes: number;
   /** The size of the {@link DiskReserve}; 0 disables it. */
   readonly reserveBytes: number;
+  /** Whether the appends of a busy log sync only their entries. Recovery does not depend on it. */
+  readonly deferIndexSync?: boolean | undefined;
   /** How long a `DirectoryEngine` waits for the directory. A `FileEngine` by itself tries the lock once. */
   readonly lockWaitMs?: number | undefined;
   /** Opens only the log of job queues, and leaves all that a broker keeps in the directory as it is. */
@@ -48,6 +52,8 @@ export interface FileEngineOptions {
 export interface FileEngineDependencies extends RecoveryDependencies, OwnershipDependencies {
   readonly files: OpenFiles;
   readonly clock?: Clock;
+  /** Replaced in tests. */
+  readonly deferralLimits?: DeferralLimits | undefined;
 }
 
 /** The topic directory, the checkpoints directory, the two files of the first segment, and one checkpoint. */
@@ -126,6 +132,8 @@ export class FileEngine implements Engine {
       checkpointPermits: new Semaphore(MAX_CONCURRENT_OPERATIONS),
       reopenPermits: new Semaphore(MAX_CONCURRENT_REOPENS),
       segmentMaxBytes: options.segmentMaxBytes,
+      deferralLimits: options.deferIndexSync === true ? (deps.deferralLimits ?? DEFERRAL_LIMITS) : undefined,
+      threadPool: new ThreadPoolWatch(logger, clock),
     };
     this.recovery = new DirectoryRecovery(deps, logDeps, this.rootDir, this.synced);
   }

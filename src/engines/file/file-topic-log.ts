@@ -25,6 +25,7 @@ import {
 import { offsetAt } from '../../message/index.js';
 import { TopicCheckpoints, type CheckpointedLog, type CheckpointStore } from './checkpoint/index.js';
 import { mayUseReserve, type DiskReserve } from './disk-reserve.js';
+import { type DeferralLimits, IndexDeferral } from './index-deferral.js';
 import {
   CorruptLogError,
   type LogExtent,
@@ -34,6 +35,7 @@ import {
   type TopicFindings,
 } from './recovery/index.js';
 import { LogUntrustedError, SegmentChain, type SegmentStores } from './segment/index.js';
+import type { ThreadPoolWatch } from './thread-pool-watch.js';
 
 /** The states of a topic log after recovery. Reads and commits work in every state except CLOSED. */
 const TopicLogState = {
@@ -69,6 +71,9 @@ export interface FileTopicLogDependencies {
   readonly clock: Clock;
   readonly logger: LoggerService;
   readonly segmentMaxBytes: number;
+  /** Undefined if each append syncs the index. */
+  readonly deferralLimits: DeferralLimits | undefined;
+  readonly threadPool: ThreadPoolWatch;
   /**
    * Shared by all topics. Appends, reads and checkpoints have separate semaphores, so that a thousand checkpoints delay
    * neither a publish nor its ID lookup.
@@ -87,6 +92,7 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
   private untrustedError: LogUntrustedError | undefined;
   private diskFullMessage: string | undefined;
   private readonly chain: SegmentChain;
+  private readonly deferral: IndexDeferral | undefined;
   private readonly arrivalListeners = new Set<() => void>();
   /** Aborts the reopen backoff. Created only when the topic reopens, to save memory with many topics. */
   private closing: AbortController | undefined;
@@ -111,10 +117,15 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     private readonly topicDir: string,
     found: Pick<TopicFindings, 'segments' | 'checkpoints' | 'dispatchersWithState'> & { readonly isSynced: boolean },
   ) {
-    const { fileSystem, stores, reserve, assertOwned } = deps;
+    const { fileSystem, stores, reserve, assertOwned, deferralLimits } = deps;
     this.isJournal = JOURNAL_LOGS.some((name) => name === topic);
     const segmentMaxBytes = Math.min(deps.segmentMaxBytes, this.isJournal ? reserve.journalSegmentBytes : Infinity);
-    this.chain = SegmentChain.of(fileSystem, stores, { topicDir, segmentMaxBytes, assertOwned }, found.segments);
+    if (deferralLimits !== undefined)
+      this.deferral = new IndexDeferral(deferralLimits, deps.checkpoints, topicDir, (work) =>
+        this.withoutReserve(work),
+      );
+    const chainOptions = { topicDir, segmentMaxBytes, assertOwned, deferral: this.deferral };
+    this.chain = SegmentChain.of(fileSystem, stores, chainOptions, found.segments);
     this.checkpoints = new TopicCheckpoints(deps, this, topicDir, found);
     this.recordedSegmentOffset = this.chain.lastSegmentOffset;
     // Counts as an unfinished change.
@@ -202,6 +213,7 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     const { assertOwned, reserve } = this.deps;
     const first = this.nextOffset;
     let failure: MmmqError | undefined;
+    const beganAtMs = this.deps.threadPool.beginAppend();
     try {
       if (this.rolling !== undefined) await this.rolling;
       await this.preallocating;
@@ -222,10 +234,12 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
         await this.withoutReserve(() => this.chain.append(payloads));
       }
       this.diskFullMessage = undefined;
+      this.deferral?.countAppend();
       if (this.chain.lastSegmentOffset !== this.recordedSegmentOffset) await this.recordExtent();
     } catch (error) {
       failure = this.handleFailure(error);
     }
+    this.deps.threadPool.endAppend(beganAtMs);
     const offsets: number[] = [];
     for (let offset = first; offset < this.nextOffset; offset += 1) offsets.push(offset);
     if (offsets.length > 0) this.announceArrival();
@@ -368,17 +382,19 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     this.transition(TopicLogState.CLOSED);
     this.closing?.abort();
     await Promise.all([this.reopening, this.appending, this.maintaining]);
+    const isMarked = (await this.deferral?.settle()) === true;
     await this.preallocating;
-    if (this.untrustedError === undefined && this.chain.hasPreallocation) await this.finish();
+    if (this.untrustedError === undefined && (this.chain.hasPreallocation || isMarked)) await this.finish(isMarked);
   }
 
-  /** Trims the preallocated space, which saves the next startup some work. */
-  private async finish(): Promise<void> {
+  /** Syncs the index and trims the preallocated space, which saves the next startup some work. */
+  private async finish(isMarked: boolean): Promise<void> {
     const { appendPermits, assertOwned, logger } = this.deps;
     try {
       await appendPermits.run(async () => {
         await assertOwned();
         await this.trackChange(() => this.chain.finish());
+        if (isMarked) await this.trackChange(async () => this.deferral?.removeMarker());
       });
     } catch (error) {
       // The engine has already logged this once for all topics.

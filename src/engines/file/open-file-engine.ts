@@ -44,11 +44,12 @@ export async function openQueuesEngine(
   rootDir: string,
   lock: HeldLock,
   logger: Pick<LoggerService, 'warn' | 'error'>,
+  deferIndexSync: boolean = false,
 ): Promise<FileEngine> {
   if (!(await lock.isHeld())) throw lostLockError(rootDir);
   const engine = new FileEngine(
     { ...dependenciesOn(new NodeFileSystem(), { ...logger, log: ignore }), lock: borrowedLock(lock) },
-    { rootDir, ...DEFAULT_STORAGE, hasOnlyQueues: true },
+    { rootDir, ...DEFAULT_STORAGE, deferIndexSync, hasOnlyQueues: true },
   );
   await engine.open();
   await prepareSocketFolders(rootDir);

@@ -221,7 +221,7 @@ export class DirectoryQueues implements QueueAccess {
   }
 
   #participant(): Participant<JobsService> {
-    const { dir, logger, heapFailure, mayServe, onWait } = this.options;
+    const { dir, logger, heapFailure, mayServe, onWait, deferIndexSync } = this.options;
     const fileSystem = new NodeFileSystem();
     const onFailure = (error: unknown): void => {
       heapFailure.note(error);
@@ -239,7 +239,7 @@ export class DirectoryQueues implements QueueAccess {
       onWait,
       processKey: PROCESS_KEY,
       knownFailure: () => heapFailure.error,
-      newService: (directory) => new JobsService(directory, { logger, onFailure }),
+      newService: (directory) => new JobsService(directory, { logger, onFailure, deferIndexSync }),
       newGuestTopics: (directory) => guestTopicsOf(directory, logger),
       startThread: () => this.#threads.start(),
       onLink: () => {

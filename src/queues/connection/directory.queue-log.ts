@@ -58,11 +58,16 @@ export class DirectoryQueueLog implements QueueLog {
   private constructor(
     private readonly directory: HeldDirectory,
     private readonly logger: QueueLogger,
+    private readonly deferIndexSync: boolean,
   ) {}
 
   /** Recovers the log. */
-  static async open(directory: HeldDirectory, logger: QueueLogger): Promise<DirectoryQueueLog> {
-    const log = new DirectoryQueueLog(directory, logger);
+  static async open(
+    directory: HeldDirectory,
+    logger: QueueLogger,
+    deferIndexSync: boolean = false,
+  ): Promise<DirectoryQueueLog> {
+    const log = new DirectoryQueueLog(directory, logger, deferIndexSync);
     try {
       await log.#use(async () => undefined);
     } catch (error) {
@@ -162,7 +167,7 @@ export class DirectoryQueueLog implements QueueLog {
     const { path, lock } = this.directory;
     let engine = brokerEngine;
     if (engine === undefined) {
-      this.#ownEngine ??= await openQueuesEngine(path, lock, this.logger);
+      this.#ownEngine ??= await openQueuesEngine(path, lock, this.logger, this.deferIndexSync);
       engine = this.#ownEngine;
     }
     this.#lastLog = await engine.create(QUEUES_LOG);

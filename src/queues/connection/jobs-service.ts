@@ -32,6 +32,8 @@ export interface OwnProcess {
 export interface JobsOptions {
   readonly logger: QueueLogger;
   readonly ownProcess?: OwnProcess;
+  /** See `DirectoryLocation`. */
+  readonly deferIndexSync?: boolean | undefined;
   /** Called if the store cannot be opened, unless it was interrupted. */
   onFailure?(error: unknown): void;
 }
@@ -72,9 +74,9 @@ export class JobsService implements DirectoryService {
   }
 
   async open(): Promise<void> {
-    const { logger, ownProcess } = this.options;
+    const { logger, ownProcess, deferIndexSync } = this.options;
     try {
-      const log = await DirectoryQueueLog.open(this.directory, logger);
+      const log = await DirectoryQueueLog.open(this.directory, logger, deferIndexSync);
       this.#log = log;
       if (this.#isInterrupted) log.interrupt(INTERRUPTED);
       const store = await QueueStore.open(log, {
@@ -83,7 +85,7 @@ export class JobsService implements DirectoryService {
         isOwnProcessBlocked: ownProcess?.isBlocked,
         ownLocks: ownProcess?.ownLocks,
       });
-      this.#open = { store, server: new QueueServer(store) };
+      this.#open = { store, server: new QueueServer(store, { takesMore: true }) };
     } catch (error) {
       if (!this.#isInterrupted) this.options.onFailure?.(error);
       throw error;

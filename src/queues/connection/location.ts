@@ -4,6 +4,8 @@ export interface DirectoryLocation {
   readonly lockWaitMs: number;
   /** Whether this process may own the directory. Default true. */
   readonly serve?: boolean | undefined;
+  /** See `FileEngineOptions`. While a broker of this process has the directory, its own setting applies. */
+  readonly deferIndexSync?: boolean | undefined;
 }
 
 export interface BrokerLocation {

@@ -17,7 +17,7 @@ import { type FromThread, THREAD_PROTOCOL, type ThreadInput, type ToThread } fro
 const PING_MS = 20;
 const CLOSED = new MmmqError(ErrorCode.CLOSED, 'the thread ends');
 
-const { protocol, dir, processKey, topics } = workerData as ThreadInput;
+const { protocol, dir, processKey, topics, deferIndexSync } = workerData as ThreadInput;
 const parent = parentPort as MessagePort;
 const post: (message: FromThread) => void = parent.postMessage.bind(parent);
 const logger: QueueLogger = {
@@ -41,7 +41,11 @@ const jobsRoute = new Route(
     ...participant,
     name: 'jobs',
     newService: (directory) =>
-      new JobsService(directory, { logger, ownProcess: { key: processKey, isBlocked: isProcessBlocked, ownLocks } }),
+      new JobsService(directory, {
+        logger,
+        deferIndexSync,
+        ownProcess: { key: processKey, isBlocked: isProcessBlocked, ownLocks },
+      }),
     newGuestTopics: (directory) => guestTopicsOf(directory, logger),
     onReleased: () => inOrder(() => close(true)),
   },

@@ -27,6 +27,8 @@ export interface ThreadsOptions {
   mayServe(): boolean;
   /** See `ThreadInput.topics`. */
   readonly topics?: FileEngineOptions;
+  /** See `DirectoryLocation`. */
+  readonly deferIndexSync?: boolean | undefined;
 }
 
 /** For the `DirectoryEngine` of a shared directory. @param dir a real path */
@@ -46,7 +48,7 @@ export class OwnerThreads {
    * @returns whether the thread has claimed the directory, or undefined if the store stays for now
    */
   start(): Promise<boolean> | undefined {
-    const { dir, logger, topics } = this.options;
+    const { dir, logger, topics, deferIndexSync } = this.options;
     if (this.#thread !== undefined || this.#failures >= MAX_FAILURES || !this.#isWanted) return undefined;
     // A thread would not follow the fake timers of a test.
     if (areTimersFake()) return undefined;
@@ -55,7 +57,7 @@ export class OwnerThreads {
       return undefined;
     }
     try {
-      const thread = new OwnerThread({ dir, processKey: PROCESS_KEY, topics }, logger);
+      const thread = new OwnerThread({ dir, processKey: PROCESS_KEY, topics, deferIndexSync }, logger);
       if (topics !== undefined) topicsThreads.set(dir, thread);
       this.#thread = thread;
       void thread.ended.then((failure) => this.#onEnded(thread, failure));

@@ -3,7 +3,7 @@ import type { FileEngineOptions } from '../../engines/file/index.js';
 /* What a process and the thread of its store tell each other. Calls to the store go through the socket instead. */
 
 /** A bundle may find the thread's file in an installed mmmq of another version. Raise this when a message changes. */
-export const THREAD_PROTOCOL = 3;
+export const THREAD_PROTOCOL = 4;
 
 export interface ThreadInput {
   readonly protocol: number;
@@ -13,6 +13,8 @@ export interface ThreadInput {
   readonly processKey: string;
   /** Set if the thread takes the topics too. It then opens the job queues on demand, as a broker does. */
   readonly topics: FileEngineOptions | undefined;
+  /** See `DirectoryLocation`. */
+  readonly deferIndexSync?: boolean | undefined;
 }
 
 export type ToThread =

@@ -1,9 +1,9 @@
 // An application on the built package that performs one operation for each `GET /<operation>`. Its argument is JSON:
-// either `local`, the options of LocalModule, or `queues`, those of mmmqConnection.
+// the options of LocalModule as `local`, of MmmqModule as `mmmq`, or of mmmqConnection as `queues`.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 
-const { local, queues } = JSON.parse(process.argv[2]);
+const { local, mmmq, queues } = JSON.parse(process.argv[2]);
 const many = (create) => Array.from({ length: 64 }, (_, index) => create(index));
 
 async function messageOperations() {
@@ -12,7 +12,8 @@ async function messageOperations() {
   const { LocalModule } = await import('mmmq/local');
   const { Producer } = await import('mmmq/producer');
   class AppModule {}
-  Module({ imports: [LocalModule.forRoot(local)] })(AppModule);
+  const module = mmmq === undefined ? LocalModule.forRoot(local) : (await import('mmmq')).MmmqModule.forRoot(mmmq);
+  Module({ imports: [module] })(AppModule);
   const producer = (await NestFactory.createApplicationContext(AppModule, { logger: ['error'] })).get(Producer);
   return {
     publish: () => producer.produce('order.created', {}),
@@ -48,7 +49,7 @@ async function jobOperations() {
   };
 }
 
-const operations = await (local === undefined ? jobOperations() : messageOperations());
+const operations = await (queues === undefined ? messageOperations() : jobOperations());
 const server = createServer((request, response) =>
   operations[request.url.slice(1)]().then(
     () => response.end(),

@@ -67,8 +67,8 @@ export const ROTATION_MUTANTS: readonly Mutant[] = [
       { file: CHAIN, find: '    const baseOffset = this.count;\n', replace: '' },
       {
         file: CHAIN,
-        find: '      await segment.append(payloads.slice(next, end), this.options.assertOwned);\n      next = end;',
-        replace: `      const appending = segment.append(payloads.slice(next, end), this.options.assertOwned);
+        find: '      await segment.append(payloads.slice(next, end), this.options.assertOwned, this.options.deferral?.allowed);\n      next = end;',
+        replace: `      const appending = segment.append(payloads.slice(next, end), this.options.assertOwned, this.options.deferral?.allowed);
       appending.catch(() => undefined);
       if (end < payloads.length) await this.rotate(segment.nextOffset + end - next);
       await appending;

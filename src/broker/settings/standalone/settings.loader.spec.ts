@@ -109,7 +109,13 @@ describe('loadSettings', () => {
       ...defaults,
       broker: {
         ...defaults.broker,
-        storage: { rootDir: join(cwd, 'data'), reserveBytes: 4194304, warnIfEphemeral: true, singleProcess: false },
+        storage: {
+          rootDir: join(cwd, 'data'),
+          reserveBytes: 4194304,
+          warnIfEphemeral: true,
+          singleProcess: false,
+          deferIndexSync: false,
+        },
       },
     });
   });
@@ -157,6 +163,7 @@ mmmq:
           reserveBytes: 0,
           warnIfEphemeral: false,
           singleProcess: false,
+          deferIndexSync: false,
         },
         segment: { maxBytes: 1 },
         message: { maxBytes: 8388608 },

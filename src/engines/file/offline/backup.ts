@@ -9,7 +9,12 @@ import {
   type FileSystem,
 } from '../../../common/file-system/index.js';
 import { ErrorCode, isDeadLetterTopic, JOURNAL_LOGS, MmmqError, shellWord } from '../../../core/index.js';
-import { CHECKPOINTS_DIRECTORY, decodeCheckpoint, parseCheckpointFileName } from '../checkpoint/index.js';
+import {
+  CHECKPOINTS_DIRECTORY,
+  decodeCheckpoint,
+  isOpenIndexMarker,
+  parseCheckpointFileName,
+} from '../checkpoint/index.js';
 import { CONTROL_LOG } from '../../control/index.js';
 import { extentLine, EXTENTS_FILE_NAME, type LogExtents, wholeExtent } from '../recovery/index.js';
 import { markerFileName } from '../segment/index.js';
@@ -40,9 +45,11 @@ interface SavedCheckpoints {
   /** By name relative to the data directory. */
   readonly files: ReadonlyMap<string, Buffer>;
   readonly furthestOffset: number;
+  /** Whether the open-index marker is among the files. */
+  readonly isIndexOpen: boolean;
 }
 
-const NO_CHECKPOINTS: SavedCheckpoints = { files: new Map(), furthestOffset: 0 };
+const NO_CHECKPOINTS: SavedCheckpoints = { files: new Map(), furthestOffset: 0, isIndexOpen: false };
 
 /**
  * Copies a data directory while a broker may be appending, rotating and trimming, then verifies the copy.
@@ -125,8 +132,11 @@ class DirectoryCopy {
     try {
       for (const name of STATE_LOGS) {
         const log = this.logs.get(name);
-        if (log !== undefined) await log.pinCompacted();
-        if (log !== undefined) await this.copyLog(log, NO_CHECKPOINTS);
+        if (log === undefined) continue;
+        // No dispatcher reads these logs, but they may have the open-index marker.
+        const marker = await this.readCheckpoints(name);
+        await log.pinCompacted();
+        await this.copyLog(log, marker);
         this.logs.delete(name);
       }
       const checkpoints = new Map<string, SavedCheckpoints>();
@@ -154,16 +164,18 @@ class DirectoryCopy {
     const directory = join(topic, CHECKPOINTS_DIRECTORY);
     const files = new Map<string, Buffer>();
     let furthestOffset = 0;
+    let isIndexOpen = false;
     for (const { name, kind } of (await ifExists(fileSystem.list(join(rootDir, directory)))) ?? []) {
       if (kind !== 'file' || isStray({ name, kind })) continue;
       const bytes = await ifExists(readFile(fileSystem, join(rootDir, directory, name)));
       // A missing file was forgotten, and an empty one is being created.
       if (bytes === undefined || bytes.length === 0) continue;
       files.set(join(directory, name), bytes);
+      isIndexOpen ||= isOpenIndexMarker({ name, kind });
       if (parseCheckpointFileName(name) !== undefined)
         furthestOffset = Math.max(furthestOffset, decodeCheckpoint(bytes) ?? 0);
     }
-    return { files, furthestOffset };
+    return { files, furthestOffset, isIndexOpen };
   }
 
   private async copyLog(log: PinnedLog, checkpoints: SavedCheckpoints): Promise<void> {
@@ -172,7 +184,7 @@ class DirectoryCopy {
     await target.makeDirectory(topic);
     await target.makeDirectory(join(topic, CHECKPOINTS_DIRECTORY));
     for (const pair of pairs) {
-      const sizes = await log.sizesOf(pair, checkpoints.furthestOffset);
+      const sizes = await log.sizesOf(pair, checkpoints.furthestOffset, checkpoints.isIndexOpen);
       for (const file of ['offsetIndex', 'segment'] as const)
         await target.write(
           relative(source.rootDir, pair[file]),

@@ -1,5 +1,5 @@
 import { FileError } from '../../../common/file-system/index.js';
-import { ErrorCode, MmmqError, shellWord } from '../../../core/index.js';
+import { ErrorCode, GROUP_COMMIT_MAX_BYTES, MmmqError, shellWord } from '../../../core/index.js';
 import { INDEX_RECORD_BYTES, OffsetIndexReader, SegmentReader } from '../segment/index.js';
 import type { DataDirectory } from './data-directory.js';
 import { findTopicFiles, type SegmentPair, type TopicFiles } from './topic-files.js';
@@ -69,8 +69,9 @@ export class PinnedLog {
    * The sizes to copy. The last segment ends with its last indexed message. If a crash may have torn that message or
    * the index, the files are copied whole, and startup recovers the copy as it would the original.
    * @param furthestCheckpoint the highest checkpoint offset of the topic
+   * @param isIndexOpen the intact entries after the last indexed one may then be acknowledged, so they are copied too
    */
-  async sizesOf(pair: SegmentPair, furthestCheckpoint: number): Promise<SegmentSizes> {
+  async sizesOf(pair: SegmentPair, furthestCheckpoint: number, isIndexOpen: boolean): Promise<SegmentSizes> {
     const { stores } = this.directory;
     // The index is read first, because an entry is written before its position.
     const offsetIndex = await stores.offsetIndexes.size(pair.offsetIndex);
@@ -79,9 +80,10 @@ export class PinnedLog {
     const count = await positions.countWithoutZeroTail();
     const last = await positions.at(count - 1);
     const segment = await stores.segments.size(pair.segment);
-    const end = last === undefined ? 0 : await SegmentReader.forScan(stores, pair.segment, segment).endOfIntact(last);
+    const reader = SegmentReader.forScan(stores, pair.segment, segment);
+    const end = last === undefined ? 0 : await reader.endOfIntact(last);
     if (end === undefined || furthestCheckpoint > pair.baseOffset + count) return { offsetIndex, segment };
-    return { offsetIndex: count * INDEX_RECORD_BYTES, segment: end };
+    return { offsetIndex: count * INDEX_RECORD_BYTES, segment: isIndexOpen ? await endOfUnindexed(reader, end) : end };
   }
 
   /** Closes the files of a segment, which frees their disk space if the broker has trimmed them. */
@@ -117,5 +119,15 @@ export class PinnedLog {
   /** The offset after a complete segment. */
   private async endOf({ baseOffset, offsetIndex }: SegmentPair): Promise<number> {
     return baseOffset + (await this.directory.stores.offsetIndexes.size(offsetIndex)) / INDEX_RECORD_BYTES;
+  }
+}
+
+/** The end of the intact entries from `start` on. A running broker may have added more than startup would accept. */
+async function endOfUnindexed(reader: SegmentReader, start: number): Promise<number> {
+  let end = start;
+  for (;;) {
+    const next = await reader.endOfIntact(end);
+    if (next === undefined || next - start > GROUP_COMMIT_MAX_BYTES) return end;
+    end = next;
   }
 }

@@ -296,7 +296,7 @@ class TopicPlanner {
     const { stores } = this.directory;
     const hasBothFiles = pair.hasSegment && pair.hasOffsetIndex;
     const analysis = hasBothFiles
-      ? await analyzeSegment(stores, pair, expectedCount === undefined, furthestCheckpoint)
+      ? await analyzeSegment(stores, pair, expectedCount === undefined, furthestCheckpoint, this.files.isIndexOpen)
       : undefined;
     const isRejected = analysis === undefined || analysis.startupError !== undefined;
     const size = pair.hasSegment ? await stores.segments.size(pair.segment) : 0;

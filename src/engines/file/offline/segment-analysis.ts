@@ -24,17 +24,19 @@ export interface SegmentAnalysis {
 /**
  * @param pair both files must exist
  * @param furthestCheckpoint the highest checkpoint offset of the topic
+ * @param isIndexOpen whether the topic has the open-index marker
  */
 export async function analyzeSegment(
   stores: SegmentStores,
   pair: SegmentPair,
   isLast: boolean,
   furthestCheckpoint: number,
+  isIndexOpen: boolean,
 ): Promise<SegmentAnalysis> {
   const inspection = new SegmentInspection(stores, { segment: pair.segment, offsetIndex: pair.offsetIndex });
   try {
     const { extent, repairs } = isLast
-      ? await inspection.inspectLast(furthestCheckpoint - pair.baseOffset)
+      ? await inspection.inspectLast(furthestCheckpoint - pair.baseOffset, isIndexOpen)
       : await inspection.inspectOlder();
     const positions = await OffsetIndexReader.open(stores, pair.offsetIndex, filledPositions(repairs));
     return { extent, positions, isEndKnown: true, repairs, startupError: undefined };

@@ -1,6 +1,11 @@
 import { dirname, join } from 'node:path';
 import { FileError, isStray, type FileSystem } from '../../../common/file-system/index.js';
-import { CHECKPOINTS_DIRECTORY, parseCheckpointFileName, parseStateFileName } from '../checkpoint/index.js';
+import {
+  CHECKPOINTS_DIRECTORY,
+  isOpenIndexMarker,
+  parseCheckpointFileName,
+  parseStateFileName,
+} from '../checkpoint/index.js';
 import { CorruptLogError } from '../recovery/index.js';
 import {
   firstOffsetIn,
@@ -44,6 +49,8 @@ export interface TopicFiles {
   /** Entries that have a segment file name but cannot be segment files. */
   readonly invalidFiles: readonly CorruptLogError[];
   readonly checkpoints: readonly CheckpointFile[];
+  /** Whether the log has the open-index marker. */
+  readonly isIndexOpen: boolean;
   /** Paths of the files that hold the state of a checkpoint, by dispatcher. */
   readonly checkpointStates: ReadonlyMap<string, string>;
   /** Entries that block a checkpoint file or the checkpoints directory. */
@@ -89,6 +96,7 @@ export async function findTopicFiles(fileSystem: FileSystem, rootDir: string, to
   }
   const checkpoints: CheckpointFile[] = [];
   const checkpointStates = new Map<string, string>();
+  let isIndexOpen = false;
   if (hasCheckpoints) {
     const directory = join(dir, CHECKPOINTS_DIRECTORY);
     for (const entry of await fileSystem.list(directory)) {
@@ -97,6 +105,7 @@ export async function findTopicFiles(fileSystem: FileSystem, rootDir: string, to
       const path = join(directory, entry.name);
       const withState = entry.kind === 'file' ? parseStateFileName(entry.name) : undefined;
       if (withState !== undefined) checkpointStates.set(withState, path);
+      else if (isOpenIndexMarker(entry)) isIndexOpen = true;
       else if (dispatcher === undefined) leftovers.push(path);
       else if (entry.kind === 'file') checkpoints.push({ dispatcher, path });
       else obstacles.push(blockedCheckpoint(rootDir, path, dispatcher));
@@ -111,6 +120,7 @@ export async function findTopicFiles(fileSystem: FileSystem, rootDir: string, to
     pairs: [...pairs.values()].sort((a, b) => a.baseOffset - b.baseOffset),
     invalidFiles,
     checkpoints,
+    isIndexOpen,
     checkpointStates,
     // Neither repair nor dispatchers use a directory that is not a topic.
     obstacles: isTopic ? obstacles : [],

@@ -40,7 +40,7 @@ export async function* readTopic(
   const { fileSystem, rootDir, stores } = directory;
   const { from, to, live, progress } = options;
   const files = await (live ? findLiveTopicFiles : findTopicFiles)(fileSystem, rootDir, topic);
-  const { pairs, firstOffset } = files;
+  const { pairs, firstOffset, isIndexOpen } = files;
   if (from < firstOffset)
     options.onOutOfRange(`${topic} begins at offset ${firstOffset}; earlier messages were trimmed`);
   const furthestCheckpoint = live ? 0 : await readFurthestCheckpoint(directory, files, options);
@@ -53,7 +53,7 @@ export async function* readTopic(
     for (const pair of selected) {
       const isLast = pair === pairs.at(-1);
       try {
-        const nextOffset = yield* readSegment(stores, pair, { ...options, isLast, furthestCheckpoint });
+        const nextOffset = yield* readSegment(stores, pair, { ...options, isLast, furthestCheckpoint, isIndexOpen });
         if (isLast) end = nextOffset;
       } catch (error) {
         if (!(await wasTrimmed(fileSystem, files, pair, error))) throw error;
@@ -71,9 +71,13 @@ export async function* readTopic(
 async function* readSegment(
   stores: SegmentStores,
   pair: SegmentPair,
-  options: ReadTopicOptions & { readonly isLast: boolean; readonly furthestCheckpoint: number },
+  options: ReadTopicOptions & {
+    readonly isLast: boolean;
+    readonly furthestCheckpoint: number;
+    readonly isIndexOpen: boolean;
+  },
 ): AsyncGenerator<TopicMessage, number | undefined, undefined> {
-  const { from, to, live, progress, isLast, furthestCheckpoint } = options;
+  const { from, to, live, progress, isLast, furthestCheckpoint, isIndexOpen } = options;
   if (!pair.hasSegment || !pair.hasOffsetIndex) {
     const present = pair.hasSegment ? pair.segment : pair.offsetIndex;
     // The segment is being created, or was when the broker was killed.
@@ -84,7 +88,7 @@ async function* readSegment(
   const isLiveTail = live && isLast;
   const { extent, positions, isEndKnown, startupError } = await (isLiveTail
     ? analyzeLiveSegment(stores, pair)
-    : analyzeSegment(stores, pair, isLast, furthestCheckpoint));
+    : analyzeSegment(stores, pair, isLast, furthestCheckpoint, isIndexOpen));
   if (startupError !== undefined) {
     const { file, position, reason } = startupError;
     options.onProblem(`startup would fail (${file}, byte ${position}: ${reason}); printing what can be read`);

@@ -273,12 +273,16 @@ class TopicVerification {
       else this.addStartupFailure(CorruptLogError.companionMissing(present, missing));
       return isEmpty ? pair.baseOffset : undefined;
     }
+    const isIndexOpen = this.files?.isIndexOpen === true;
     const analysis = await (isLiveTail
       ? analyzeLiveSegment(this.directory.stores, pair)
-      : analyzeSegment(this.directory.stores, pair, isLast, furthestCheckpoint));
+      : analyzeSegment(this.directory.stores, pair, isLast, furthestCheckpoint, isIndexOpen));
     if (analysis.startupError !== undefined) this.addStartupFailure(analysis.startupError);
-    for (const repair of analysis.repairs)
-      if (repair.kind !== 'trim') this.remnants.push({ file: repair.path, reason: repair.reason });
+    for (const repair of analysis.repairs) {
+      // An open index is expected to lack positions, as in the backup of a busy log.
+      if (repair.kind === 'trim' || (repair.kind === 'fill' && isIndexOpen)) continue;
+      this.remnants.push({ file: repair.path, reason: repair.reason });
+    }
     this.bytes += await this.segmentSize(pair);
     await this.readMessages(pair, isLiveTail, analysis);
     return analysis.startupError === undefined ? pair.baseOffset + analysis.extent.count : undefined;

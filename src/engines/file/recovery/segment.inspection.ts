@@ -51,6 +51,9 @@ const RECORDS_PER_SECTOR = 512 / INDEX_RECORD_BYTES;
  * A crash cannot leave a checkpoint past the last position. If there is one, the index has lost positions, and the
  * entries in the segment file are kept.
  *
+ * With the open-index marker, the positions of several acknowledged appends may be missing. The intact entries after
+ * the end of the index are then kept, up to the first torn one.
+ *
  * Anything else is corruption. In an older segment, so is everything listed above.
  */
 export class SegmentInspection {
@@ -58,6 +61,7 @@ export class SegmentInspection {
   private readonly recovered = new Map<number, number>();
   /** The number of this segment's messages that a checkpoint has passed. */
   private passedCount = 0;
+  private isIndexOpen = false;
   /** Both readers are created by {@link openReaders}, the first step of every inspection. */
   private entries!: SegmentReader;
   private records!: OffsetIndexReader;
@@ -88,8 +92,10 @@ export class SegmentInspection {
   /**
    * Inspects the segment that receives appends.
    * @param passedCount the number of its messages that a checkpoint has passed
+   * @param isIndexOpen whether the log has the open-index marker
    */
-  async inspectLast(passedCount: number): Promise<SegmentFindings> {
+  async inspectLast(passedCount: number, isIndexOpen: boolean = false): Promise<SegmentFindings> {
+    this.isIndexOpen = isIndexOpen;
     this.passedCount = passedCount;
     const sizes = await this.openReaders();
     const { segmentSize } = sizes;
@@ -103,7 +109,8 @@ export class SegmentInspection {
       );
     }
     const [firstMissing = extent.count] = this.recovered.keys();
-    const found = firstMissing < passedCount ? await this.withLostPositions(extent, segmentSize) : extent;
+    const mayLackPositions = isIndexOpen || firstMissing < passedCount;
+    const found = mayLackPositions ? await this.withLostPositions(extent, segmentSize) : extent;
     return this.withRepairs(found, extent, lastCommitStart, sizes);
   }
 
@@ -133,6 +140,8 @@ export class SegmentInspection {
       const end = await this.entries.endOfIntact(endPosition);
       if (end === undefined) {
         if (await this.hasOnlyZerosFrom(endPosition, segmentSize)) break;
+        // The sectors of a torn append reach the disk in any order, so intact entries may follow.
+        if (this.isIndexOpen && count >= this.passedCount) break;
         if (count >= this.passedCount && (await this.entries.findIntact(endPosition, segmentSize)) === undefined) break;
         throw this.segmentCorrupt(
           endPosition,
@@ -171,12 +180,14 @@ export class SegmentInspection {
       );
     }
     for (const { first, positions } of this.recoveredRuns()) {
+      const isAdopted = this.isIndexOpen && first + positions.length > indexed.count;
       repairs.push({
         kind: 'fill',
         path: this.paths.offsetIndex,
         segment: this.paths.segment,
         first,
         positions,
+        ...(isAdopted && { rewrite: { start: indexed.endPosition, end: extent.endPosition } }),
         reason:
           `the positions in bytes ${first * INDEX_RECORD_BYTES} to ` +
           `${(first + positions.length) * INDEX_RECORD_BYTES - 1} are missing and are restored from the segment file`,
@@ -244,17 +255,19 @@ export class SegmentInspection {
 
   /**
    * The recovered positions as runs, in write order. Those that a checkpoint has passed come last: while one of them is
-   * missing, a startup that finds the work half done knows that the others existed.
+   * missing, a startup that finds the work half done knows that the others existed. The open-index marker tells it
+   * the same, so with that the order is ascending.
    */
   private recoveredRuns(): readonly { readonly first: number; readonly positions: readonly number[] }[] {
+    const passedCount = this.isIndexOpen ? 0 : this.passedCount;
     const runs: { first: number; positions: number[] }[] = [];
     for (const [record, position] of this.recovered) {
       const run = runs.at(-1);
-      if (run !== undefined && run.first + run.positions.length === record && record !== this.passedCount)
+      if (run !== undefined && run.first + run.positions.length === record && record !== passedCount)
         run.positions.push(position);
       else runs.push({ first: record, positions: [position] });
     }
-    const isPassed = ({ first }: { readonly first: number }): boolean => first < this.passedCount;
+    const isPassed = ({ first }: { readonly first: number }): boolean => first < passedCount;
     return [...runs.filter((run) => !isPassed(run)), ...runs.filter(isPassed)];
   }
 

@@ -15,6 +15,8 @@ export interface TopicFindings {
   /** The dispatchers that have a state file beside their checkpoint. */
   readonly dispatchersWithState: readonly string[];
   readonly hasCheckpointsDirectory: boolean;
+  /** Whether the log has the open-index marker. */
+  readonly isIndexOpen: boolean;
   /** The parts known to be on disk. */
   readonly synced: SyncState;
 }
@@ -27,6 +29,8 @@ export type Repair =
       readonly segment: string;
       readonly first: number;
       readonly positions: readonly number[];
+      /** Bytes of the segment file to write again first. Their sync may have failed, and would not be repeated. */
+      readonly rewrite?: { readonly start: number; readonly end: number };
       readonly reason: string;
     }
   /** Truncates a file. The removed bytes were never acknowledged. */

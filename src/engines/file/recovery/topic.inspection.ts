@@ -3,6 +3,7 @@ import {
   type CheckpointStore,
   CHECKPOINTS_DIRECTORY,
   furthestOffset,
+  isOpenIndexMarker,
   parseCheckpointFileName,
   parseStateFileName,
 } from '../checkpoint/index.js';
@@ -65,12 +66,17 @@ export class TopicInspection {
       (entry) => entry.name === CHECKPOINTS_DIRECTORY && entry.kind === 'directory',
     );
     const dispatchersWithState: string[] = [];
-    const checkpoints = hasCheckpointsDirectory ? await this.readCheckpoints(warnings, dispatchersWithState) : [];
+    const listed = hasCheckpointsDirectory
+      ? await this.fileSystem.list(pathIn(this.topicDir, CHECKPOINTS_DIRECTORY))
+      : [];
+    const checkpoints = await this.readCheckpoints(listed, warnings, dispatchersWithState);
+    const isIndexOpen = listed.some(isOpenIndexMarker);
     const { segments, lastCommitStart, repairs } = await this.inspectSegments(
       found,
       firstOffset,
       synced,
       furthestOffset(checkpoints),
+      isIndexOpen,
     );
     const end = segments.reduce((sum, segment) => sum + segment.count, firstOffset);
     return {
@@ -90,6 +96,7 @@ export class TopicInspection {
       ),
       dispatchersWithState,
       hasCheckpointsDirectory,
+      isIndexOpen,
       synced,
     };
   }
@@ -150,6 +157,7 @@ export class TopicInspection {
     firstOffset: number,
     synced: SyncState,
     furthestCheckpoint: number,
+    isIndexOpen: boolean,
   ): Promise<FoundLog> {
     const segments: ChainedSegment[] = [];
     const repairs: Repair[] = [];
@@ -169,10 +177,11 @@ export class TopicInspection {
         continue;
       }
       const unchanged = { extent: synced.extent, lastCommitStart: synced.extent.count, repairs: [] };
+      const passedCount = furthestCheckpoint - baseOffset;
       const isUnchanged = isLast && synced.lastSegment;
       const findings = isUnchanged
         ? unchanged
-        : await (isLast ? inspection.inspectLast(furthestCheckpoint - baseOffset) : inspection.inspectOlder());
+        : await (isLast ? inspection.inspectLast(passedCount, isIndexOpen) : inspection.inspectOlder());
       segments.push({ baseOffset, ...findings.extent });
       repairs.push(...findings.repairs);
       expectedOffset = baseOffset + findings.extent.count;
@@ -195,13 +204,14 @@ export class TopicInspection {
   }
 
   private async readCheckpoints(
+    entries: readonly DirectoryEntry[],
     warnings: string[],
     dispatchersWithState: string[],
   ): Promise<readonly FoundCheckpoint[]> {
     const directory = pathIn(this.topicDir, CHECKPOINTS_DIRECTORY);
     const found: FoundCheckpoint[] = [];
-    for (const entry of await this.fileSystem.list(directory)) {
-      if (isStray(entry)) continue;
+    for (const entry of entries) {
+      if (isStray(entry) || isOpenIndexMarker(entry)) continue;
       const dispatcher = parseCheckpointFileName(entry.name);
       const path = pathIn(directory, entry.name);
       const withState = entry.kind === 'file' ? parseStateFileName(entry.name) : undefined;

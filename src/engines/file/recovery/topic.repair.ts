@@ -1,4 +1,4 @@
-import { OpenMode, type FileSystem } from '../../../common/file-system/index.js';
+import { FileError, OpenMode, writeFully, type FileSystem } from '../../../common/file-system/index.js';
 import type { CheckpointStore } from '../checkpoint/index.js';
 import { removeTrimmed, writePositions, type SegmentStores } from '../segment/index.js';
 import type { Repair } from './topic-findings.js';
@@ -17,7 +17,8 @@ export class TopicRepair {
   async apply(repair: Repair): Promise<void> {
     switch (repair.kind) {
       case 'fill':
-        await this.stores.segments.sync(repair.segment);
+        if (repair.rewrite !== undefined) await this.rewrite(repair.segment, repair.rewrite.start, repair.rewrite.end);
+        else await this.stores.segments.sync(repair.segment);
         await this.stores.offsetIndexes.use(repair.path, async (file) => {
           await writePositions(file, repair.positions, repair.first);
           await file.sync();
@@ -42,5 +43,14 @@ export class TopicRepair {
         await this.checkpoints.write(repair.path, repair.offset);
         return;
     }
+  }
+
+  private async rewrite(path: string, start: number, end: number): Promise<void> {
+    const bytes = await this.stores.segments.read(path, start, end - start);
+    if (bytes.length < end - start) throw new FileError('reread', path, 'file shrank since the last read');
+    await this.stores.segments.use(path, async (segment) => {
+      await writeFully(segment, bytes, start);
+      await segment.sync();
+    });
   }
 }

@@ -15,3 +15,4 @@ export { MAX_DAMAGED_RUN, SegmentReader } from './segment.reader.js';
 export { SegmentStore } from './segment.store.js';
 export type { ChainedSegment, SegmentExtent, SegmentStores } from './segment.js';
 export { bytesBeforeZeros, hasOnlyZeros } from './trailing-zeros.js';
+export type { UnsyncedLimits } from './unsynced-positions.js';

@@ -10,7 +10,7 @@ const MAX_HIGH_HALF = 2 ** 21 - 1;
 
 /**
  * The `.idx` files. The offset index is the single source of truth: a message that is not indexed does not exist,
- * whatever the segment file contains.
+ * whatever the segment file contains. Only a checkpoint or the open-index marker makes recovery look further.
  */
 export class OffsetIndexStore extends FileStore {
   /** @returns up to `count` positions, fewer at the end of the file; NaN for an invalid record */

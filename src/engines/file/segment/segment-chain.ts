@@ -14,6 +14,7 @@ import { LogUntrustedError } from './log-untrusted.error.js';
 import { removeTrimmed, writeMarker } from './marker.js';
 import { offsetIndexFileName, segmentFileName } from './segment-name.js';
 import { Segment, type ChainedSegment, type SegmentStores } from './segment.js';
+import type { UnsyncedLimits } from './unsynced-positions.js';
 
 export interface SegmentChainOptions {
   readonly topicDir: string;
@@ -21,6 +22,8 @@ export interface SegmentChainOptions {
   readonly segmentMaxBytes: number;
   /** See {@link Segment.append}. */
   readonly assertOwned?: () => Promise<void>;
+  /** Says what each append may leave unsynced. By default nothing. */
+  readonly deferral?: { readonly allowed: UnsyncedLimits | undefined } | undefined;
 }
 
 /**
@@ -92,7 +95,7 @@ export class SegmentChain {
     while (next < payloads.length) {
       const segment = this.writable ?? (await this.rotate());
       const end = this.endOfRun(payloads, next, segment.endPosition);
-      await segment.append(payloads.slice(next, end), this.options.assertOwned);
+      await segment.append(payloads.slice(next, end), this.options.assertOwned, this.options.deferral?.allowed);
       next = end;
     }
   }

@@ -1,4 +1,4 @@
-import { FileError, pathIn, writeFully, type File } from '../../../common/file-system/index.js';
+import { FileError, OpenMode, pathIn, writeFully, type File } from '../../../common/file-system/index.js';
 import {
   ENTRY_HEADER_BYTES,
   ErrorCode,
@@ -13,6 +13,7 @@ import { INDEX_RECORD_BYTES, writePositions, type OffsetIndexStore } from './off
 import { missingZeros, zeros } from './preallocation.js';
 import { offsetIndexFileName, segmentFileName } from './segment-name.js';
 import type { SegmentStore } from './segment.store.js';
+import { type UnsyncedLimits, UnsyncedPositions } from './unsynced-positions.js';
 
 export interface SegmentStores {
   readonly segments: SegmentStore;
@@ -45,6 +46,9 @@ export interface ChainedSegment extends SegmentExtent {
  *
  * After the durable part, a crash can leave unindexed bytes in the segment file and, once that file was synced, some of
  * the index records. Recovery truncates unindexed bytes. It keeps complete records, even unacknowledged ones.
+ *
+ * While the log has the open-index marker, the last index records may be unsynced, and recovery restores them from the
+ * segment file.
  */
 export class Segment {
   readonly segmentPath: string;
@@ -60,6 +64,7 @@ export class Segment {
   private canPreallocate = true;
   /** The bytes that the last append wrote to each file. */
   private lastBytes = { segment: 0, offsetIndex: 0 };
+  private unsynced: UnsyncedPositions | undefined;
 
   constructor(
     private readonly stores: SegmentStores,
@@ -95,33 +100,49 @@ export class Segment {
    * the messages become visible.
    * @param assertOwned runs before each write and at the end, as another writer may take over during any wait. If it
    *   throws, nothing is rolled back, because the files are no longer this writer's.
+   * @param limits within them, the second sync is left to a later append. The open-index marker must be durable.
    * @throws {LogUntrustedError} if the segment must be reopened before the next append
    * @throws {FileError} if the append was rolled back and the next one may proceed
    * @throws {MmmqError} APPEND_FAILED if memory allocation failed; nothing was written
    */
-  append(payloads: readonly Payload[], assertOwned?: () => Promise<void>): Promise<void> {
-    return this.withFiles((files) => this.appendTo(files, payloads, assertOwned));
+  append(payloads: readonly Payload[], assertOwned?: () => Promise<void>, limits?: UnsyncedLimits): Promise<void> {
+    return this.withFiles((files) => this.appendTo(files, payloads, assertOwned, limits), limits !== undefined);
   }
 
   private async appendTo(
     files: SegmentFiles,
     payloads: readonly Payload[],
     assertOwned?: () => Promise<void>,
+    limits?: UnsyncedLimits,
   ): Promise<void> {
     const { segment, offsetIndex } = files;
     const { bytes, positions } = entriesOf(payloads, this.endPosition);
     await this.requireNotTruncated(files);
     await assertOwned?.();
+    const end = this.endPosition + bytes.length;
+    if (this.unsynced?.hasRoomFor(positions.length, end, limits) === false) {
+      await orUntrusted(() => this.syncPositions(offsetIndex));
+      await assertOwned?.();
+    }
+    const unsynced = this.unsynced ?? new UnsyncedPositions(this.count, this.endPosition);
+    const defersSync = unsynced.hasRoomFor(positions.length, end, limits);
     await this.orRollBack(files, () => writeFully(segment, bytes, this.endPosition));
     await orUntrusted(() => segment.sync());
     await assertOwned?.();
     await this.orRollBack(files, () => writePositions(offsetIndex, positions, this.count));
-    await orUntrusted(() => offsetIndex.sync());
+    if (!defersSync) await orUntrusted(() => offsetIndex.sync());
     await assertOwned?.();
+    if (defersSync) this.unsynced = unsynced.add(positions);
     this.durable = { count: this.count + payloads.length, endPosition: this.endPosition + bytes.length };
     this.segmentEnd = Math.max(this.segmentEnd, this.endPosition);
     this.offsetIndexEnd = Math.max(this.offsetIndexEnd, this.indexedBytes);
-    this.lastBytes = { segment: bytes.length, offsetIndex: payloads.length * INDEX_RECORD_BYTES };
+    // Preallocation only speeds up syncs, so an index that is rarely synced needs none.
+    this.lastBytes = { segment: bytes.length, offsetIndex: defersSync ? 0 : payloads.length * INDEX_RECORD_BYTES };
+  }
+
+  private async syncPositions(offsetIndex: File): Promise<void> {
+    await this.unsynced?.syncTo(offsetIndex);
+    this.unsynced = undefined;
   }
 
   get needsPreallocation(): boolean {
@@ -150,7 +171,8 @@ export class Segment {
         await writeFully(segment, zeros(missing.segment), this.segmentEnd);
         await writeFully(offsetIndex, zeros(missing.offsetIndex), this.offsetIndexEnd);
       });
-      for (const file of [segment, offsetIndex]) await orUntrusted(() => file.sync());
+      const extended = this.unsynced === undefined ? [segment, offsetIndex] : [segment];
+      for (const file of extended) await orUntrusted(() => file.sync());
     });
     this.segmentEnd += missing.segment;
     this.offsetIndexEnd += missing.offsetIndex;
@@ -162,7 +184,10 @@ export class Segment {
    * data, and a record that survived a crash would expose a message whose producer received a NACK.
    */
   rollBack(): Promise<void> {
-    return this.withFiles((files) => this.truncate(files));
+    return this.withFiles(async (files) => {
+      await this.truncate(files);
+      await this.syncPositions(files.offsetIndex);
+    });
   }
 
   private async truncate(files: SegmentFiles): Promise<void> {
@@ -182,7 +207,7 @@ export class Segment {
   }
 
   /**
-   * Seals the segment after its final append, so that both files end with the last message.
+   * Seals the segment after its final append, so that both files are durable and end with the last message.
    * @throws {LogUntrustedError} if that is uncertain, or if a file was removed, moved or written to externally
    * @throws {FileError} if a file cannot be opened; the caller can retry
    */
@@ -193,6 +218,7 @@ export class Segment {
       // If this broker has lost its lock, another broker's messages must not be mistaken for preallocated zeros.
       await requireSize(files.segment, this.segmentEnd);
       await requireSize(files.offsetIndex, this.offsetIndexEnd);
+      await orUntrusted(() => this.syncPositions(files.offsetIndex));
       if (this.hasPreallocation) await orUntrusted(() => this.truncate(files));
     });
   }
@@ -206,8 +232,18 @@ export class Segment {
   /** The byte position of a message, or the end of the segment for the offset after the last message. */
   async positionOf(relativeOffset: number): Promise<number> {
     if (relativeOffset >= this.count) return this.endPosition;
-    const [position] = await this.stores.offsetIndexes.read(this.offsetIndexPath, relativeOffset, 1);
+    const [position] = await this.positions(relativeOffset, 1);
     return position ?? Number.NaN;
+  }
+
+  /** @returns fewer than `count` if the index was truncated externally */
+  private async positions(record: number, count: number): Promise<number[]> {
+    const unsynced = this.unsynced?.within(record, count) ?? [];
+    const syncedCount = count - unsynced.length;
+    if (syncedCount === 0) return unsynced;
+    const synced = await this.stores.offsetIndexes.read(this.offsetIndexPath, record, syncedCount);
+    if (synced.length === syncedCount) synced.push(...unsynced);
+    return synced;
   }
 
   /** Reads consecutive messages from `offset`, which must be in this segment. See {@link TopicLog.read}. */
@@ -217,7 +253,7 @@ export class Segment {
     const left = count - first;
     const wanted = Math.min(limits.maxCount, left);
     // Read one extra position: each entry's end is checked against the next position.
-    const positions = await this.stores.offsetIndexes.read(this.offsetIndexPath, first, Math.min(wanted + 1, left));
+    const positions = await this.positions(first, Math.min(wanted + 1, left));
     const ends = (index: number): number => (index + 1 === left ? endPosition : (positions[index + 1] ?? Number.NaN));
     const start = positions[0] ?? Number.NaN;
     if (!(start + ENTRY_HEADER_BYTES <= endPosition))
@@ -285,11 +321,15 @@ export class Segment {
   }
 
   /** Opens both files before any write, so that a failure to open one fails the append without side effects. */
-  private async withFiles(work: (files: SegmentFiles) => Promise<void>): Promise<void> {
+  private async withFiles(
+    work: (files: SegmentFiles) => Promise<void>,
+    isIndexCached: boolean = this.unsynced !== undefined,
+  ): Promise<void> {
+    const indexMode = isIndexCached ? OpenMode.CACHED : OpenMode.WRITE_THROUGH;
     const { segments, offsetIndexes } = this.stores;
     try {
       await segments.use(this.segmentPath, (segment) =>
-        offsetIndexes.use(this.offsetIndexPath, (offsetIndex) => work({ segment, offsetIndex })),
+        offsetIndexes.use(this.offsetIndexPath, (offsetIndex) => work({ segment, offsetIndex }), indexMode),
       );
     } catch (error) {
       // The file was removed externally, and only restoring it helps.
