@@ -17,6 +17,7 @@ import { WORKLOADS } from './workloads.js';
  *   --jobs <n>         number of processes
  *   --bail             stop at the first violation
  *   --bounded          run only the sample that the test suite uses
+ *   --part-ms <n>      take the cases of each part in a random order, and stop it after this time
  *   --json <file>      write the result of each part
  *
  * The last line reports the number of distinct images recovered and checked. The exit code is 0 if everything ran
@@ -28,6 +29,7 @@ interface Task extends Part {
   readonly seed: number;
   readonly isBailing: boolean;
   readonly isBounded: boolean;
+  readonly limitMs: number | undefined;
 }
 
 /** The result of a part, as written by `--json`. */
@@ -43,20 +45,18 @@ interface Progress {
   readonly isComplete?: boolean;
 }
 
-/** The only argument of a child process. The child receives its task by IPC message. */
+/** The only argument of a child process. The child receives its tasks by IPC message. */
 const PART_PROCESS = 'part-process';
 const REPORT_INTERVAL_MS = 1_000;
 const PRINT_INTERVAL_MS = 20_000;
 
 async function runPart(task: Task): Promise<void> {
-  // The parent process has exited.
-  process.once('disconnect', () => process.exit(1));
   Logger.overrideLogger(false);
-  const { report, run } = partRun(task, task.isBounded ? BOUNDED : EVERYTHING, task.seed, task.isBailing);
+  const { report, run } = partRun(task, task.isBounded ? BOUNDED : EVERYTHING, task.seed, task.isBailing, task.limitMs);
   const reporting = setInterval(() => process.send?.({ report } satisfies Progress), REPORT_INTERVAL_MS);
   const isComplete = await run();
   clearInterval(reporting);
-  process.send?.({ report, isComplete } satisfies Progress, () => process.exit(0));
+  process.send?.({ report, isComplete } satisfies Progress);
 }
 
 async function runAll(): Promise<void> {
@@ -68,15 +68,18 @@ async function runAll(): Promise<void> {
       jobs: { type: 'string', default: String(availableParallelism()) },
       bail: { type: 'boolean', default: false },
       bounded: { type: 'boolean', default: false },
+      'part-ms': { type: 'string' },
       json: { type: 'string' },
     },
   });
   const seed = Number(values.seed);
   const jobs = Number(values.jobs);
+  const limitMs = values['part-ms'] === undefined ? undefined : Number(values['part-ms']);
   const unknown = [
     ...(values.workload ?? []).filter((name) => !WORKLOADS.some((workload) => workload.name === name)),
     ...(values.part ?? []).filter((name) => !PART_NAMES.some((part) => part === name)),
     ...(Number.isSafeInteger(seed) && jobs >= 1 ? [] : ['non-numeric or invalid --seed or --jobs']),
+    ...(Number.isNaN(limitMs) ? ['non-numeric --part-ms'] : []),
   ];
   if (unknown.length > 0) {
     print(
@@ -90,7 +93,7 @@ async function runAll(): Promise<void> {
     ({ workload, part }) =>
       (values.workload ?? [workload]).includes(workload) && (values.part ?? [part]).includes(part),
   );
-  const run = new Run(parts, jobs, { seed, isBailing: values.bail, isBounded: values.bounded });
+  const run = new Run(parts, jobs, { seed, isBailing: values.bail, isBounded: values.bounded, limitMs });
   process.once('SIGTERM', () => {
     run.stop();
     process.exit(143);
@@ -144,9 +147,12 @@ class Run {
     process.exitCode = this.violations.length > 0 || !isComplete || images === 0 ? 1 : 0;
   }
 
+  /** One process runs many parts, because a short part would otherwise spend its time on loading and compiling. */
   private async work(): Promise<void> {
+    let child: ChildProcess | undefined;
     for (let part = this.waiting.shift(); part !== undefined && !this.isStopping; part = this.waiting.shift()) {
-      const isComplete = await this.runInProcess(part);
+      if (child?.connected !== true) child = this.newChild();
+      const isComplete = await this.runIn(child, part);
       this.done += 1;
       if (isComplete) this.completed.add(part);
       const { images, violations } = this.reportOf(part);
@@ -157,6 +163,7 @@ class Run {
       for (const violation of violations) this.violations.push(`${violation}\n  to reproduce: ${this.command(part)}`);
       if (violations.length > 0 && this.options.isBailing) this.stop();
     }
+    if (child?.connected === true) child.disconnect();
   }
 
   private reportOf(part: Part): SweepReport {
@@ -168,19 +175,22 @@ class Run {
     for (const child of this.children) child.kill();
   }
 
-  private runInProcess(part: Part): Promise<boolean> {
+  private newChild(): ChildProcess {
+    const child = fork(fileURLToPath(import.meta.url), [PART_PROCESS], { serialization: 'advanced' });
+    this.children.add(child);
+    return child.once('exit', () => this.children.delete(child));
+  }
+
+  private runIn(child: ChildProcess, part: Part): Promise<boolean> {
     return new Promise((resolve) => {
-      const child = fork(fileURLToPath(import.meta.url), [PART_PROCESS], { serialization: 'advanced' });
-      this.children.add(child);
-      let isComplete = false;
-      child.on('message', (progress: Progress) => {
-        this.reports.set(part, progress.report);
-        isComplete = progress.isComplete ?? false;
-      });
-      child.once('close', () => {
-        this.children.delete(child);
+      const onClose = (): void => resolve(false);
+      const onProgress = ({ report, isComplete }: Progress): void => {
+        this.reports.set(part, report);
+        if (isComplete === undefined) return;
+        child.off('message', onProgress).off('close', onClose);
         resolve(isComplete);
-      });
+      };
+      child.on('message', onProgress).once('close', onClose);
       child.send({ ...part, ...this.options } satisfies Task);
     });
   }
@@ -207,7 +217,8 @@ class Run {
   private command({ workload, part }: Part): string {
     return (
       `npm run crash -- ${this.options.isBounded ? '--bounded ' : ''}--seed ${this.options.seed} --workload ` +
-      `${JSON.stringify(workload)} --part ${part} --bail`
+      `${JSON.stringify(workload)} --part ${part} --bail` +
+      (this.options.limitMs === undefined ? '' : ' --part-ms Infinity')
     );
   }
 }
@@ -216,5 +227,8 @@ function print(...lines: string[]): void {
   process.stdout.write(`${lines.join('\n')}\n`);
 }
 
-if (process.argv[2] === PART_PROCESS) process.once('message', (task: Task) => void runPart(task));
-else await runAll();
+if (process.argv[2] === PART_PROCESS) {
+  // The parent process has exited, or has no more tasks.
+  process.once('disconnect', () => process.exit());
+  process.on('message', (task: Task) => void runPart(task));
+} else await runAll();

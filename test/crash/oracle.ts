@@ -118,12 +118,16 @@ export class Oracle {
     return hash('sha1', JSON.stringify([this.process, topics.sort(), deliveries.sort()]), 'base64');
   }
 
-  /** Records a new process. Requests in flight in the previous one never get a response. */
-  started(): void {
+  /**
+   * Records a new process. Requests in flight in the previous one never get a response.
+   * @returns its number, from 1
+   */
+  started(): number {
     this.process += 1;
     this.sent.clear();
     this.written.clear();
     this.hasFailedTrim = false;
+    return this.process;
   }
 
   submitted(message: Message): Submission {

@@ -50,8 +50,8 @@ export interface Part {
   readonly part: PartName;
 }
 
-/** Workloads that together produce every kind of file: full segments, dead letters, checkpoints and several topics. */
-const REPAIRED = ['rotation', 'dispatching', 'one producer, three topics'];
+/** Workloads that together produce every kind of file: full segments, dead letters, checkpoints, markers and topics. */
+const REPAIRED = ['rotation', 'dispatching', 'one producer, three topics', 'rotation, deferred index'];
 
 export const PARTS: readonly Part[] = WORKLOADS.flatMap(({ name }) =>
   PART_NAMES.filter((part) => part !== 'repair' || REPAIRED.includes(name)).map((part) => ({ workload: name, part })),
@@ -64,7 +64,22 @@ export interface PartRun {
   run(): Promise<boolean>;
 }
 
-export function partRun({ workload: name, part }: Part, extent: Extent, seed: number, isBailing: boolean): PartRun {
+/** A part has tested more images than this, however short its time is. */
+export const MIN_IMAGES = 10;
+
+/**
+ * @param limitMs with a limit, the part takes its cases in a random order. That depends only on the seed, so a longer
+ *   run repeats a shorter one.
+ */
+export function partRun(
+  { workload: name, part }: Part,
+  extent: Extent,
+  seed: number,
+  isBailing: boolean,
+  limitMs?: number,
+): PartRun {
+  const endMs = performance.now() + (limitMs ?? Infinity);
+  const overFor = (report: SweepReport) => (): boolean => report.images > MIN_IMAGES && performance.now() >= endMs;
   const workload = workloadOf(name);
   if (part === 'repair') {
     const sweep = new RepairSweep(workload, {
@@ -76,7 +91,7 @@ export function partRun({ workload: name, part }: Part, extent: Extent, seed: nu
     return {
       report: sweep.report,
       run: async () => {
-        await sweep.run();
+        await (limitMs === undefined ? sweep.run() : sweep.sample(overFor(sweep.report)));
         return !sweep.hasStoppedEarly;
       },
     };
@@ -87,7 +102,9 @@ export function partRun({ workload: name, part }: Part, extent: Extent, seed: nu
   return {
     report: sweep.report,
     run: async () => {
-      if (part === 'errors') await sweep.errors();
+      const isOver = overFor(sweep.report);
+      if (limitMs !== undefined) await (part === 'errors' ? sweep.sampleErrors(isOver) : sweep.sampleCrashes(isOver));
+      else if (part === 'errors') await sweep.errors();
       else {
         await sweep.crashes();
         await sweep.errorsInStarts();

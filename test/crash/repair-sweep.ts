@@ -5,7 +5,7 @@ import { mmmq, type CommandEnd } from '../support/recording-terminal.js';
 import { crashImages } from './crash-images.js';
 import { filesOf, fingerprint, powerCut, withFile, withoutPendingOf, type DiskState } from './disk-state.js';
 import { Oracle, Violation } from './oracle.js';
-import { below, seededRandom, type Random } from './seeded-random.js';
+import { below, seededRandom, shuffled, type Random } from './seeded-random.js';
 import { ROOT_DIR, SimulatedBroker, SimulatedClock } from './simulated-broker.js';
 import { faultsAt, SimulatedDisk, type Call } from './simulated-disk.js';
 import type { SweepReport } from './sweep.js';
@@ -97,12 +97,16 @@ const CHECKPOINT_DAMAGES: readonly Damage[] = [
   ['is negative', () => int64(-1)],
 ];
 
+/** With this fraction of the cases, a sample has enough of them for any seed. */
+const SAMPLED_SHARE = 0.1;
+
 export class RepairSweep {
   readonly report: SweepReport = { images: 0, repeats: 0, errors: 0, violations: [] };
   private readonly random: Random;
   private readonly seen = new Set<string>();
   private messages: Messages = new Map();
   private runs = 0;
+  private isOver = (): boolean => false;
 
   constructor(
     private readonly workload: Workload,
@@ -117,23 +121,34 @@ export class RepairSweep {
   }
 
   async run(): Promise<void> {
-    const states = await this.statesOfWorkload();
+    for (const subject of this.cases(await this.statesOfWorkload(), this.options.share)) await this.sweep(subject);
+  }
+
+  /** Like {@link run}, in a random order, until `isOver`. */
+  async sample(isOver: () => boolean): Promise<void> {
+    this.isOver = isOver;
+    for (const subject of shuffled([...this.cases(await this.statesOfWorkload(), SAMPLED_SHARE)], this.random)) {
+      if (this.hasStoppedEarly || isOver()) return;
+      await this.sweep(subject);
+    }
+  }
+
+  private *cases(states: readonly DiskState[], share: number): Generator<RepairCase> {
     const end = states.at(-1);
     if (end === undefined) return;
     const whole = powerCut(end, () => 'kept');
     this.messages = messagesOf(filesOf(whole));
-    for (const [what, state] of damagesOf(whole, this.random))
-      if (this.isChosen(this.options.share)) await this.sweep(repairCase(what, state));
+    for (const [what, state] of damagesOf(whole, this.random)) if (this.isChosen(share)) yield repairCase(what, state);
     for (const [step, state] of states.entries()) {
       for (const { name, state: image } of crashImages(withoutPendingOf(state, LOCK_FILE), this.random, IMAGES)) {
-        if (dataFiles(image).size > 0 && this.isChosen(this.options.share))
-          await this.sweep(repairCase(`step ${step} of the workload, image: ${name}`, image));
+        if (dataFiles(image).size > 0 && this.isChosen(share))
+          yield repairCase(`step ${step} of the workload, image: ${name}`, image);
       }
     }
   }
 
   private isChosen(share: number): boolean {
-    return !this.hasStoppedEarly && this.random() < share;
+    return !this.hasStoppedEarly && !this.isOver() && this.random() < share;
   }
 
   private isNew(state: DiskState): boolean {
@@ -228,7 +243,7 @@ export class RepairSweep {
     state: DiskState,
     expected: { readonly code: number; readonly repaired: ReadonlyMap<string, Buffer> },
   ): Promise<void> {
-    if (this.hasStoppedEarly || !this.isNew(state)) return;
+    if (this.hasStoppedEarly || this.isOver() || !this.isNew(state)) return;
     await this.guard(at, async () => {
       this.assertCopied(subject, state);
       const disk = SimulatedDisk.of(state, this.options.seed);

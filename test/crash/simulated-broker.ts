@@ -3,6 +3,7 @@ import { WorkerState } from '../../src/broker/dispatcher/dispatcher-worker.state
 import { newWorkerGroup } from '../../src/broker/dispatcher/worker-group.js';
 import type { FileEngine } from '../../src/engines/file/file-engine.js';
 import type { FileTopicLog } from '../../src/engines/file/file-topic-log.js';
+import type { DeferralLimits } from '../../src/engines/file/index-deferral.js';
 import { IdempotencyMemory, TopicQueue } from '../../src/broker/topic-queue/index.js';
 import { type Clock, type WaitSignal } from '../../src/common/async/index.js';
 import {
@@ -104,6 +105,8 @@ export interface SimulatedBrokerOptions {
   readonly batchMaxMessages?: number;
   readonly checkpointSyncMs?: number;
   readonly consumer: ConsumerBehaviour;
+  /** The limits of `deferIndexSync` in the process with this number. Without them, each append syncs twice. */
+  deferralIn?(process: number): DeferralLimits | undefined;
 }
 
 /**
@@ -131,15 +134,16 @@ export class SimulatedBroker {
     readonly clock: SimulatedClock,
     private readonly options: SimulatedBrokerOptions,
   ) {
+    const process = oracle.started();
     const { engine, log } = fileEngine(ROOT_DIR, {
       fileSystem: disk,
       clock,
       segmentMaxBytes: options.segmentMaxBytes,
       reserveBytes: options.reserveBytes ?? 0,
+      deferralLimits: options.deferralIn?.(process),
     });
     this.engine = engine;
     this.log = log;
-    oracle.started();
   }
 
   get topics(): readonly string[] {

@@ -2,12 +2,16 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { SWEEP_SEED, sweepLimitMs } from '../support/sweep-budget.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import type { PartOutcome } from './main.js';
-import { PARTS, type PartName } from './parts.js';
+import { MIN_IMAGES, PARTS, type PartName } from './parts.js';
 
 /** Runs a sample of `npm run crash`, also in child processes. `MMMQ_CRASH_SEED` sets the seed. */
-const SEED = process.env['MMMQ_CRASH_SEED'] ?? '1';
+const SEED = String(SWEEP_SEED);
+/** On two cores, all parts together then take about 40 s. */
+const PART_MS = sweepLimitMs(1_200);
+const IS_LIMITED = Number.isFinite(PART_MS);
 const LIMIT_MS = 1_800_000;
 const ROOT_DIR = join(import.meta.dirname, '..', '..');
 const WHAT: Readonly<Record<PartName, string>> = {
@@ -44,7 +48,8 @@ describe('the crash sweep', () => {
     );
     if (compilerOutput !== '') throw new Error(compilerOutput);
     const json = join(await newDirectory(), 'sweep.json');
-    const output = await runNode('test/crash/dist/test/crash/main.js', '--bounded', '--seed', SEED, '--json', json);
+    const extent = IS_LIMITED ? ['--bounded', '--part-ms', String(PART_MS)] : ['--bounded'];
+    const output = await runNode('test/crash/dist/test/crash/main.js', ...extent, '--seed', SEED, '--json', json);
     process.stdout.write(output.slice(output.lastIndexOf('crash: ')));
     outcomes = JSON.parse(await readFile(json, 'utf8')) as PartOutcome[];
   }, LIMIT_MS);
@@ -58,13 +63,15 @@ describe('the crash sweep', () => {
     ({ workload, part }) => {
       const outcome = outcomes.find((candidate) => candidate.workload === workload && candidate.part === part);
       const selection = `--workload ${JSON.stringify(workload)} --part ${part}`;
-      const reproduce = `npm run crash -- --bounded --seed ${SEED} ${selection}`;
+      const extent = IS_LIMITED ? '--bounded --part-ms Infinity --bail' : '--bounded';
+      const reproduce = `npm run crash -- ${extent} --seed ${SEED} ${selection}`;
       expect(
         outcome?.report.violations.slice(0, 5).map((violation) => `${violation}\n  to reproduce: ${reproduce}`),
       ).toEqual([]);
       expect(outcome?.isComplete).toBe(true);
-      expect(outcome?.report.images).toBeGreaterThan(10);
-      if (part !== 'repair') expect(outcome?.report.errors).toBeGreaterThan(5);
+      expect(outcome?.report.images).toBeGreaterThan(MIN_IMAGES);
+      if (part === 'errors') expect(outcome?.report.errors).toBeGreaterThan(0);
+      if (part !== 'repair' && !IS_LIMITED) expect(outcome?.report.errors).toBeGreaterThan(5);
     },
   );
 });

@@ -10,7 +10,7 @@ import {
   type DiskState,
 } from './disk-state.js';
 import { Oracle, Violation } from './oracle.js';
-import { below, seededRandom, type Random } from './seeded-random.js';
+import { below, seededRandom, shuffled, type Random } from './seeded-random.js';
 import { ROOT_DIR, SimulatedBroker, SimulatedClock } from './simulated-broker.js';
 import { faultsAt, SimulatedDisk, type Call, type Fault, type Operation } from './simulated-disk.js';
 import { resend, exercise, type Workload } from './workloads.js';
@@ -65,7 +65,7 @@ export interface SweepReport {
 }
 
 /** The state at one step of a run. */
-interface CrashPoint {
+export interface CrashPoint {
   readonly at: string;
   readonly state: DiskState;
   readonly oracle: Oracle;
@@ -78,6 +78,8 @@ const WAITS_IN_FAULT = 12;
 /** Number of crashes after an error that can lose data. */
 const THOROUGH_CRASHES = 6;
 const MAX_COMBINATIONS_IN_STARTS = 4;
+/** Number of startup errors that a sample injects after each of its crashes. */
+const START_ERRORS_PER_CRASH = 6;
 /** Further violations would add no information. */
 const MAX_VIOLATIONS = 10;
 const LOCK_FILE_NAME = '.mmmq.lock';
@@ -135,6 +137,26 @@ export class Sweep {
     }
   }
 
+  /** Like {@link crashes} and {@link errorsInStarts}, in a random order, until `isOver`. */
+  async sampleCrashes(isOver: () => boolean): Promise<void> {
+    for (const point of shuffled(await this.crashPointsOfWorkload(), this.random)) {
+      await this.crash(point, isOver);
+      const start = this.startsOfAllKinds[below(this.random, this.startsOfAllKinds.length)];
+      if (start === undefined || this.hasStoppedEarly || isOver()) return;
+      for (const { fault } of shuffled(faultsOf(start.calls), this.random).slice(0, START_ERRORS_PER_CRASH))
+        if (!isOver()) await this.failStart(start, fault);
+    }
+  }
+
+  /** Like {@link errors}, in a random order, until `isOver`. */
+  async sampleErrors(isOver: () => boolean): Promise<void> {
+    const chosen = this.chosen(faultsOf(await this.callsOfWorkload()), this.options.errorShare);
+    for (const { candidate, isRepresentative } of shuffled([...chosen], this.random)) {
+      if (this.hasStoppedEarly || isOver()) return;
+      await this.fail(candidate.fault, isRepresentative && candidate.canLoseData, isOver);
+    }
+  }
+
   /** Selects a random fraction of the candidates, and always one of each kind. */
   private *chosen<T extends { readonly kind: string }>(
     candidates: readonly T[],
@@ -177,7 +199,7 @@ export class Sweep {
     return state === undefined ? SimulatedDisk.empty(this.diskSeed) : SimulatedDisk.of(state, this.diskSeed);
   }
 
-  private async crashPointsOfWorkload(): Promise<CrashPoint[]> {
+  async crashPointsOfWorkload(): Promise<CrashPoint[]> {
     const points: CrashPoint[] = [];
     await this.guard('the workload', async () => {
       const disk = this.newDisk();
@@ -240,7 +262,7 @@ export class Sweep {
   }
 
   /** Simulates a kill, after which the next process sees all writes whether durable or not, and a power cut. */
-  private async crash(point: CrashPoint): Promise<void> {
+  private async crash(point: CrashPoint, isOver = (): boolean => false): Promise<void> {
     const left = [point];
     // Each recovery adds crash points. This terminates because recovery simplifies the disk, so states soon repeat.
     for (let next = left.pop(); next !== undefined; next = left.pop()) {
@@ -250,6 +272,7 @@ export class Sweep {
       if (next !== point && !this.isChosen(this.options.stepInStartShare)) continue;
       left.push(...(await this.recover({ at: `${at}, killed`, state, oracle })));
       for (const image of crashImages(withoutOwnPending(state), this.random, options, this.isNewImage(oracle))) {
+        if (isOver()) return;
         left.push(...(await this.recover({ at: `${at}, image: ${image.name}`, state: image.state, oracle })));
       }
     }
@@ -397,7 +420,7 @@ export class Sweep {
    * Runs the workload with one fault. The broker must give no false guarantee and must recover by itself.
    * @param isThorough crash more steps after the fault, each with all images
    */
-  private async fail(fault: Fault, isThorough: boolean): Promise<void> {
+  private async fail(fault: Fault, isThorough: boolean, isOver = (): boolean => false): Promise<void> {
     const at = `call ${fault.call} fails with ${fault.error} ${fault.times} times`;
     this.report.errors += 1;
     const steps: CrashPoint[] = [];
@@ -445,6 +468,7 @@ export class Sweep {
       const one = below(this.random, images.length);
       await this.recover({ ...step, at: `${step.at}, killed` });
       for (const image of isThorough ? images : images.slice(one, one + 1)) {
+        if (isOver()) return;
         await this.recover({ ...step, at: `${step.at}, image: ${image.name}`, state: image.state });
       }
     }
@@ -565,7 +589,7 @@ function faultsOf(calls: readonly Call[]): PossibleFault[] {
  * Drops the pending changes of files that are irrelevant after a power cut, so they produce no images. The logs'
  * extents are kept, because only a line that is ahead of its log can do harm.
  */
-function withoutOwnPending(state: DiskState): DiskState {
+export function withoutOwnPending(state: DiskState): DiskState {
   return withPendingKept(withoutPendingOf(withoutPendingOf(state, LOCK_FILE), SYNCED_FILE), EXTENTS_FILE);
 }
 

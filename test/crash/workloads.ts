@@ -1,18 +1,12 @@
 import { isDeadLetterTopic } from '../../src/core/index.js';
-import type { ConsumerBehaviour, SimulatedBroker } from './simulated-broker.js';
+import type { DeferralLimits } from '../../src/engines/file/index-deferral.js';
+import type { ConsumerBehaviour, SimulatedBroker, SimulatedBrokerOptions } from './simulated-broker.js';
 
 /** The load that a broker runs while its disk fails. */
-export interface Workload {
+export interface Workload extends SimulatedBrokerOptions {
   readonly name: string;
-  readonly segmentMaxBytes: number;
-  readonly reserveBytes?: number;
   /** The messages have ids and are resent later. */
   readonly hasIds?: boolean;
-  readonly dispatchers: readonly string[];
-  /** Maximum messages per request. Default: no batching. */
-  readonly batchMaxMessages?: number;
-  readonly checkpointSyncMs?: number;
-  readonly consumer: ConsumerBehaviour;
   /** Resolves when every producer has its responses. Rejected messages are resent only if they have an id. */
   run(broker: SimulatedBroker): Promise<void>;
   /** The load for a second process, started after a clean shutdown of the first. */
@@ -87,7 +81,7 @@ function producers(
 
 const plain = { segmentMaxBytes: LARGE_SEGMENT_BYTES, dispatchers: [], consumer: ACK_ALL };
 
-export const WORKLOADS: readonly Workload[] = [
+const WITH_TWO_SYNCS: readonly Workload[] = [
   {
     ...plain,
     name: 'one producer, one topic',
@@ -313,6 +307,37 @@ export const WORKLOADS: readonly Workload[] = [
     },
   },
 ];
+
+/** A few messages reach each limit, and some group commits exceed them alone. */
+const SMALL: DeferralLimits = { appendsBeforeMarker: 1, maxRecords: 4, maxBytes: 1_000 };
+/** The unsynced positions span several sectors of the index. */
+const WIDE: DeferralLimits = { appendsBeforeMarker: 1, maxRecords: 150, maxBytes: 64 * 1024 };
+
+function deferred(name: string, limits: DeferralLimits): Workload {
+  return variantOf(name, 'deferred index', () => limits);
+}
+
+function variantOf(name: string, suffix: string, deferralIn: NonNullable<Workload['deferralIn']>): Workload {
+  const workload = WITH_TWO_SYNCS.find((candidate) => candidate.name === name);
+  if (workload === undefined) throw new Error(`unknown workload ${name}`);
+  return { ...workload, name: `${name}, ${suffix}`, deferralIn };
+}
+
+export const WITH_DEFERRED_INDEX: readonly Workload[] = [
+  deferred('one producer, one topic', SMALL),
+  deferred('eight producers, one topic', SMALL),
+  deferred('sixty-four producers, one topic', WIDE),
+  deferred('files allocated ahead', WIDE),
+  deferred('rotation', SMALL),
+  deferred('dispatching', SMALL),
+  deferred('idempotent resend', WIDE),
+  deferred('a full disk, with dead letters', SMALL),
+  deferred('trimming', SMALL),
+  deferred('syncing checkpoints later', SMALL),
+  variantOf('a restart in good order', 'switching the deferral', (process) => (process % 2 === 1 ? SMALL : undefined)),
+];
+
+export const WORKLOADS: readonly Workload[] = [...WITH_TWO_SYNCS, ...WITH_DEFERRED_INDEX];
 
 /** Two of the six producers reuse the ids of two others. */
 function publishWithId(broker: SimulatedBroker, producer: number, number: number): Promise<boolean> {

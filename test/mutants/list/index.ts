@@ -1,6 +1,7 @@
 import type { Mutant } from '../mutant.js';
 import { APPEND_MUTANTS } from './append.mutants.js';
 import { CHECKPOINT_MUTANTS } from './checkpoint.mutants.js';
+import { DEFERRED_INDEX_MUTANTS } from './deferred-index.mutants.js';
 import { DELIVERY_MUTANTS } from './delivery.mutants.js';
 import { JOB_QUEUES_MUTANTS } from './job-queues.mutants.js';
 import { JOB_SQL_MUTANTS } from './job-sql.mutants.js';
@@ -35,6 +36,7 @@ import { TRIM_MUTANTS } from './trim.mutants.js';
  */
 export const MUTANTS: readonly Mutant[] = [
   ...APPEND_MUTANTS,
+  ...DEFERRED_INDEX_MUTANTS,
   ...ROTATION_MUTANTS,
   ...TRIM_MUTANTS,
   ...TOPIC_MUTANTS,
