@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { BENCHMARKS, DEFAULT_BENCHMARKS } from './benchmarks/index.js';
 import { benchOptions, integerOption, runMain, stopOnSignals, writeResults } from './harness/command-line.js';
+import { setConditions } from './harness/conditions.js';
 import { warningsAbout, machineWith } from './harness/machine.js';
 import { measure, type Measured } from './harness/measured.js';
 import { printHeader, printMeasured } from './harness/report.js';
@@ -16,7 +17,7 @@ import { Workbench } from './harness/workbench.js';
 const DEFAULT_DIR = join(import.meta.dirname, '../data');
 
 async function main(): Promise<void> {
-  const { benchmarks, dir, json, isTiny, own } = benchOptions(
+  const { benchmarks, dir, json, isTiny, conditions, own } = benchOptions(
     'npm run bench',
     BENCHMARKS.map(({ name }) => name),
     DEFAULT_DIR,
@@ -25,6 +26,7 @@ async function main(): Promise<void> {
   );
   const preset = isTiny ? TINY : FULL;
   const scale = { ...preset, soakMs: own.soakSeconds === undefined ? preset.soakMs : own.soakSeconds * 1_000 };
+  setConditions(conditions);
   const machine = machineWith(dir);
   const warnings = warningsAbout(machine);
   printHeader(machine, scale, warnings);

@@ -1,7 +1,8 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { basename } from 'node:path';
-import { PROGRAM_TIMEOUT_MS, UV_THREADPOOL_SIZE } from './program.js';
+import { conditionsEnv } from './conditions.js';
+import { PROGRAM_TIMEOUT_MS } from './program.js';
 import type { Stoppable, Workbench } from './workbench.js';
 
 /** The functions that a program exposes. Arguments and results are sent as JSON. */
@@ -29,7 +30,7 @@ export class CalledProgram<Calls extends Functions<Calls>> implements Stoppable 
     input: unknown,
   ) {
     this.child = fork(script, [JSON.stringify(input ?? null)], {
-      env: { ...process.env, UV_THREADPOOL_SIZE },
+      env: { ...process.env, ...conditionsEnv() },
       execArgv: [],
       stdio: ['ignore', 'inherit', 'pipe', 'ipc'],
     });

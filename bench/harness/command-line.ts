@@ -1,5 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { parseArgs, type ParseArgsConfig } from 'node:util';
+import { type Conditions, conditions, RECOMMENDED_THREADS } from './conditions.js';
 import type { Machine } from './machine.js';
 import type { Measured } from './measured.js';
 import { statusOf } from './report.js';
@@ -12,6 +13,7 @@ export interface BenchOptions<Own> {
   readonly dir: string;
   readonly json: string | undefined;
   readonly isTiny: boolean;
+  readonly conditions: Conditions;
   readonly own: Own;
 }
 
@@ -51,6 +53,8 @@ export function benchOptions<Own>(
         ...Object.fromEntries(groups.flatMap(([, { flags }]) => Object.entries(flags))),
         dir: { type: 'string', default: defaultDir },
         json: { type: 'string' },
+        'sync-ms': { type: 'string' },
+        threads: { type: 'string', default: String(RECOMMENDED_THREADS) },
         tiny: { type: 'boolean', default: false },
       },
     });
@@ -63,7 +67,16 @@ export function benchOptions<Own>(
         throw new Error(`--${flag} applies only to the benchmark ${owners.join(' or ')}`);
     }
     const parsed = Object.fromEntries(groups.map(([key, group]) => [key, group.parse(values)])) as Own;
-    return { benchmarks: wanted, dir: values.dir, json: values.json, isTiny: values.tiny, own: parsed };
+    const syncMs = values['sync-ms'] === undefined ? undefined : positiveInteger('sync-ms', values['sync-ms']);
+    const threads = positiveInteger('threads', values.threads);
+    return {
+      benchmarks: wanted,
+      dir: values.dir,
+      json: values.json,
+      isTiny: values.tiny,
+      conditions: { threads, syncMs },
+      own: parsed,
+    };
   } catch (error) {
     const usage = [usageOf(script, benchmarks, defaults), ...groups.flatMap(([, group]) => group.usage)].join('\n  ');
     throw new UsageError(`${error instanceof Error ? error.message : String(error)}\n${usage}`);
@@ -91,12 +104,14 @@ export function integerOption(
 
 function usageOf(script: string, benchmarks: readonly string[], defaults: readonly string[]): string {
   const others = benchmarks.filter((name) => !defaults.includes(name));
-  return `usage: ${script} -- [benchmark …] [--dir <directory>] [--json <file>] [--tiny]
+  return `usage: ${script} -- [benchmark …] [--dir <directory>] [--json <file>] [--tiny] [--sync-ms <n>] [--threads <n>]
 
   benchmark  any of ${benchmarks.join(', ')}
              (default: all${others.length === 0 ? '' : ` but ${others.join(', ')}`})
   --dir      directory for temporary data, on the disk to measure (default: bench/data)
   --json     also write every figure of every round to this file
+  --sync-ms  delay each sync of every system, as on a cloud volume; needs Linux and cc
+  --threads  the size of Node's thread pool in every process (default: ${RECOMMENDED_THREADS})
   --tiny     smoke test with few messages and one round; the figures are meaningless`;
 }
 
@@ -118,7 +133,10 @@ export function writeResults(
       targets: targets.map((target) => ({ ...target, status: statusOf(target) })),
     }),
   );
-  writeFileSync(file, `${JSON.stringify({ at: new Date().toISOString(), ...context, benchmarks }, undefined, 2)}\n`);
+  writeFileSync(
+    file,
+    `${JSON.stringify({ at: new Date().toISOString(), ...context, conditions, benchmarks }, undefined, 2)}\n`,
+  );
 }
 
 const SIGNALS = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const;

@@ -1,12 +1,10 @@
 import { execFile } from 'node:child_process';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
+import { conditionsEnv } from './conditions.js';
 
 /** A run or call that takes longer than this is considered hung. */
 export const PROGRAM_TIMEOUT_MS = 120_000;
-
-/** The recommended setting. Baselines get as many threads as the broker. */
-export const UV_THREADPOOL_SIZE = '16';
 
 const run = promisify(execFile);
 
@@ -22,7 +20,7 @@ export function programPath(folder: 'harness' | 'baselines', name: string): stri
 export async function runProgram<Result>(script: string, input: unknown): Promise<Result> {
   const running = run(process.execPath, [script, JSON.stringify(input)], {
     timeout: PROGRAM_TIMEOUT_MS,
-    env: { ...process.env, UV_THREADPOOL_SIZE },
+    env: { ...process.env, ...conditionsEnv() },
   });
   // Kill the program if the benchmark exits first.
   const stop = (): void => void running.child.kill('SIGKILL');

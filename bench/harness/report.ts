@@ -1,7 +1,7 @@
 import type { Target, Cell, Table } from './benchmark.js';
+import { conditions } from './conditions.js';
 import type { Machine } from './machine.js';
 import type { Measured } from './measured.js';
-import { UV_THREADPOOL_SIZE } from './program.js';
 import type { Scale } from './scale.js';
 import { median } from './statistics.js';
 
@@ -20,10 +20,12 @@ export function printHeader(machine: Machine, scale: Scale, warnings: readonly s
   console.log(`machine   ${cpu}, ${cores} cores, ${memoryGb} GB, ${system}, load ${load}`);
   console.log(`node      ${node}`);
   console.log(`data on   ${fileSystem}`);
+  if (conditions.syncMs !== undefined)
+    console.log(`slow disk ${conditions.syncMs} ms more for each sync of every process`);
   console.log(
     `settings  ${scale.name}: ${rounds} interleaved round${rounds === 1 ? '' : 's'}, each with ${warmUpMs} ms of ` +
       `warm-up and ${measureMs} ms measured (slices: ${slice.countedMs} ms after a lead-in of ${slice.leadInMs} ` +
-      `ms); broker defaults, UV_THREADPOOL_SIZE=${UV_THREADPOOL_SIZE} for all`,
+      `ms); broker defaults, UV_THREADPOOL_SIZE=${conditions.threads} for all`,
   );
   console.log('figures   median (lowest–highest) of the rounds; ratios are computed per round');
   for (const warning of warnings) console.log(`WARNING   ${warning}`);

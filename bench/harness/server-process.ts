@@ -2,7 +2,7 @@ import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { once } from 'node:events';
 import { performance } from 'node:perf_hooks';
 import type { Readable } from 'node:stream';
-import { UV_THREADPOOL_SIZE } from './program.js';
+import { conditionsEnv } from './conditions.js';
 
 /** Every server prints this when it is ready. */
 const READY = /ready on (http:\S+)/;
@@ -11,7 +11,7 @@ export interface ServerOptions {
   /** The value that `programInput` returns in the server. */
   readonly input?: unknown;
   readonly cwd?: string;
-  /** Its whole environment, apart from PATH and UV_THREADPOOL_SIZE. */
+  /** Its whole environment, apart from PATH and the conditions of the run. */
   readonly env?: Readonly<Record<string, string>>;
 }
 
@@ -31,7 +31,7 @@ export class ServerProcess {
     const startedAtMs = performance.now();
     const child = spawn(process.execPath, input === undefined ? [script] : [script, JSON.stringify(input)], {
       cwd,
-      env: { PATH: process.env['PATH'] ?? '', UV_THREADPOOL_SIZE, ...env },
+      env: { PATH: process.env['PATH'] ?? '', ...conditionsEnv(), ...env },
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     const { url, output } = await untilReady(child, script);

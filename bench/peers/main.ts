@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import type { Table } from '../harness/benchmark.js';
 import { benchOptions, runMain, stopOnSignals, writeResults } from '../harness/command-line.js';
+import { setConditions } from '../harness/conditions.js';
 import { warningsAbout, machineWith } from '../harness/machine.js';
 import { measure, type Measured } from '../harness/measured.js';
 import { printHeader, printMeasured, tableText } from '../harness/report.js';
@@ -34,7 +35,7 @@ function printPeers(subjects: readonly Subject[], missing: readonly Missing[]): 
 }
 
 async function main(): Promise<void> {
-  const { benchmarks, dir, json, isTiny, own } = benchOptions<PeerOptions>(
+  const { benchmarks, dir, json, isTiny, conditions, own } = benchOptions<PeerOptions>(
     'npm run bench:peers',
     Object.keys(BENCHMARKS),
     DEFAULT_DIR,
@@ -42,6 +43,7 @@ async function main(): Promise<void> {
     DEFAULT_BENCHMARKS,
   );
   const scale = isTiny ? TINY : PEERS_FULL;
+  setConditions(conditions);
   const machine = machineWith(dir);
   const warnings = warningsAbout(machine);
   printHeader(machine, scale, warnings);

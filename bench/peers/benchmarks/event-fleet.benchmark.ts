@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import type { Benchmark, Results, Table, Target } from '../../harness/benchmark.js';
+import { conditions, RECOMMENDED_THREADS } from '../../harness/conditions.js';
 import { interleaved } from '../../harness/rounds.js';
 import { ratioOf, seriesOf, sum } from '../../harness/statistics.js';
 import type { Workbench } from '../../harness/workbench.js';
@@ -63,6 +64,13 @@ async function onDirectory(bench: Workbench, subjects: readonly Subject[]): Prom
   const title = `${WORKER_COUNT} workers`;
   const fleets = await alternateFleets(bench, title, setups);
   if (redis !== undefined) await withRedis(redis.port, flushAll);
+  if (conditions.syncMs !== undefined) {
+    const atLeast = conditions.threads >= RECOMMENDED_THREADS ? 1 : 0.75;
+    return {
+      tables: [tableOf(title, fleets)],
+      targets: [targetOf(fleets, DIRECTORY, REDIS, 'handled/s', { atLeast })],
+    };
+  }
   return {
     tables: [tableOf(title, fleets)],
     targets: [
@@ -142,7 +150,7 @@ function targetOf(
 
 async function newDirectory(bench: Workbench, topicCount: number): Promise<JobSystem> {
   await syncDisks();
-  return { kind: 'events', dir: await bench.directory(), topicCount };
+  return { kind: 'events', dir: await bench.directory(), deferIndexSync: true, topicCount };
 }
 
 function fleetOf(system: JobSystem, serverPid?: number): Fleet {

@@ -1,5 +1,6 @@
 import type { Benchmark, Table, Target } from '../../harness/benchmark.js';
 import { startBroker } from '../../harness/broker.js';
+import { conditions } from '../../harness/conditions.js';
 import { withClient } from '../../harness/postgres.js';
 import { ratioOf, seriesOf, type Series } from '../../harness/statistics.js';
 import type { Workbench } from '../../harness/workbench.js';
@@ -130,7 +131,7 @@ function storesOf(
   return {
     async dir(run) {
       const dir = await bench.directory();
-      return run(() => ({ kind: 'mmmq', options: { dir } }));
+      return run(() => ({ kind: 'mmmq', options: { dir, deferIndexSync: true } }));
     },
     async url(run) {
       const broker = await startBroker(bench, await bench.directory());
@@ -187,6 +188,10 @@ function targetsOf(title: string, workerCount: number, options: FleetOptions, ro
     measured: ratio(rounds, ours, peer, COLUMNS[column]),
     rule,
   });
+  if (conditions.syncMs !== undefined)
+    return workerCount === 6 && !options.hasBlockedWorker
+      ? [target('dir', 'redis-fsync', 'jobs/s', { atLeast: 1 })]
+      : [];
   if (options.commitMs !== undefined || options.isInTransaction) {
     if (workerCount !== 12 || options.commitMs !== 3 || options.hasBlockedWorker) return [];
     if (options.isInTransaction) return [target('postgres', 'pg-boss', 'jobs/s', { atLeast: 1 })];

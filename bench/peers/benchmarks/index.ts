@@ -24,6 +24,7 @@ import { kafkaEngine } from './kafka-engine.benchmark.js';
 import { kafkaTransactions } from './kafka-transactions.benchmark.js';
 import { kafka } from './kafka.benchmark.js';
 import { manyJobs } from './many-jobs.benchmark.js';
+import { oneCaller } from './one-caller.benchmark.js';
 import { outboxSoak } from './outbox-soak.benchmark.js';
 import { postgresDelivery, postgresPublish } from './postgres-engine.benchmark.js';
 import { relay } from './relay.benchmark.js';
@@ -42,6 +43,7 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[], 
   'job-workers': jobWorkers,
   fleet: (subjects, options) => fleet(subjects, options.fleet),
   'event-fleet': (subjects, options) => eventFleet(subjects, options.engineCommitMs),
+  'one-caller': oneCaller,
   'default-listener': defaultListener,
   'job-producers': jobProducers,
   'job-contention': jobContention,
@@ -74,6 +76,7 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   'job-workers': ['BullMQ', 'PostgreSQL'],
   fleet: ['BullMQ', 'PostgreSQL'],
   'event-fleet': ['BullMQ', 'PostgreSQL'],
+  'one-caller': ['BullMQ'],
   'default-listener': ['PostgreSQL'],
   'job-producers': ['PostgreSQL'],
   'job-contention': ['PostgreSQL'],

@@ -10,7 +10,7 @@ const POLL_MS = 20;
 
 /** Events in a directory or a PostgreSQL database that several processes share. */
 export type SharedEvents = { readonly kind: 'events'; readonly topicCount: number } & (
-  { readonly dir: string } | { readonly url: string }
+  { readonly dir: string; readonly deferIndexSync: boolean } | { readonly url: string }
 );
 
 /** BullMQ on a store, another job library on a PostgreSQL database, or events. Passed to the program as JSON. */

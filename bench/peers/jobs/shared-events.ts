@@ -48,7 +48,7 @@ function openApplication(
 ): Promise<INestApplicationContext> {
   const store =
     'dir' in system
-      ? { storage: { rootDir: system.dir }, shared: true }
+      ? { storage: { rootDir: system.dir, ...(system.deferIndexSync && { deferIndexSync: true }) }, shared: true }
       : ({ engine: 'postgres', postgres: { url: system.url } } as const);
 
   @Module({ imports: [LocalModule.forRoot({ ...options, ...store })], providers })

@@ -1,6 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
+import { conditionsEnv } from '../../harness/conditions.js';
 import type { Stoppable, Workbench } from '../../harness/workbench.js';
 
 /** A server that is not ready after this time is considered hung. */
@@ -15,7 +16,7 @@ export interface PeerProgram {
   readonly command: string;
   readonly args: readonly string[];
   readonly cwd: string;
-  /** Its whole environment, apart from PATH. */
+  /** Its whole environment, apart from PATH and the conditions of the run. */
   readonly env?: Readonly<Record<string, string>>;
   /** The user to run as. Default: the benchmark's user. */
   readonly user?: { readonly uid: number; readonly gid: number };
@@ -101,5 +102,5 @@ export class PeerProcess implements Stoppable {
 }
 
 function environmentWith(env: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
-  return { PATH: process.env['PATH'], ...env };
+  return { PATH: process.env['PATH'], ...conditionsEnv(), ...env };
 }
