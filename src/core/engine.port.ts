@@ -73,6 +73,13 @@ export interface Engine {
    * control store. Every request to the admin API calls it, so overlapping calls should share their work.
    */
   refresh(): Promise<void>;
+  /**
+   * For an engine that polls by itself, and whose {@link refresh} costs a request.
+   * @returns the next offset of a log as of the last poll, or -1 if there was no such log
+   */
+  knownEndOf?(name: string): number | undefined;
+  /** Says that this node waits for messages without a claim. Otherwise an engine may look for them only rarely. */
+  watchTopics?(): void;
   /** The live nodes, including this one, and what each holds. */
   nodes(): Promise<readonly EngineNode[]>;
   /**

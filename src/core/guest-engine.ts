@@ -65,6 +65,14 @@ export class GuestEngine implements Engine {
     return this.inner.refresh();
   }
 
+  knownEndOf(name: string): number | undefined {
+    return this.inner.knownEndOf?.(name);
+  }
+
+  watchTopics(): void {
+    this.inner.watchTopics?.();
+  }
+
   nodes(): Promise<readonly EngineNode[]> {
     return this.inner.nodes();
   }

@@ -39,7 +39,7 @@ export class Broadcasts {
 
   constructor(
     /** A `TestingBroker` adds its own before {@link open}. */
-    readonly engines: Pick<Engine, 'onTopic'>[],
+    readonly engines: Pick<Engine, 'onTopic' | 'watchTopics'>[],
     private readonly consumer: ConsumerEndpoint,
     private readonly timeoutMs: number = DEFAULT_TIMEOUT_MS,
   ) {}
@@ -66,7 +66,10 @@ export class Broadcasts {
         this.wake(reader);
       }
     };
-    for (const engine of this.engines) engine.onTopic(follow);
+    for (const engine of this.engines) {
+      engine.watchTopics?.();
+      engine.onTopic(follow);
+    }
     const existing = [...this.readers];
     await Promise.all(existing.map(({ log, permits }) => permits.run(() => log.refresh())));
     for (const reader of existing) reader.nextOffset = reader.log.nextOffset;

@@ -254,8 +254,8 @@ it.each(['its data', 'no rows'])('a role that cannot migrate uses a schema of 0.
     expect((await append(await engine.create('t'), 'a')).offsets).toHaveLength(1);
     return (await sql(address, 'SELECT version FROM mmmq_broker.broker_version WHERE version < -5 ORDER BY 1')).flat();
   };
-  expect([await versionsAfterStart(role.url), await versionsAfterStart(address)]).toEqual([[-6], [-8, -6]]);
+  expect([await versionsAfterStart(role.url), await versionsAfterStart(address)]).toEqual([[-6], [-9, -8, -6]]);
   // Any role can record a migration whose changes are present.
   await sql(address, 'DELETE FROM mmmq_broker.broker_version WHERE version = -8');
-  expect(await versionsAfterStart(role.url)).toEqual([-8, -6]);
+  expect(await versionsAfterStart(role.url)).toEqual([-9, -8, -6]);
 });

@@ -9,7 +9,8 @@ const IN_SCHEMA = '= current_schema()::regnamespace';
 const EXPRESSION = 'pg_get_expr(adbin, adrelid, true)';
 
 /** An identity column's sequence belongs to its table. */
-const SEQUENCES = `SELECT format('CREATE SEQUENCE %I AS %s INCREMENT %s MINVALUE %s MAXVALUE %s START %s CACHE %s%s;',
+const SEQUENCES = `SELECT format('CREATE %sSEQUENCE %I AS %s INCREMENT %s MINVALUE %s MAXVALUE %s START %s CACHE %s%s;',
+    CASE relpersistence WHEN 'u' THEN 'UNLOGGED ' END,
     relname, seqtypid::regtype, seqincrement, seqmin, seqmax, seqstart, seqcache, CASE WHEN seqcycle THEN ' CYCLE' END)
   FROM pg_sequence JOIN pg_class c ON c.oid = seqrelid
   WHERE relnamespace ${IN_SCHEMA}

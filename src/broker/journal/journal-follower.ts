@@ -14,6 +14,8 @@ import type { Journal } from './journal.js';
 
 /** How often a node looks for what other nodes have stored. On files this touches no disk. */
 const POLL_MS = 500;
+/** An unchanged log is still synced now and then, because the time of the last sync exposes a writer's wrong clock. */
+const MAX_SKIPPED_POLLS = 30;
 /** How long a request waits for the replay at startup. */
 const REPLAY_WAIT_MS = 5_000;
 
@@ -25,7 +27,7 @@ export interface Term {
 }
 
 export interface FollowerOptions<Followed, Leader> {
-  readonly engine: Pick<Engine, 'create' | 'internalLog' | 'lead'>;
+  readonly engine: Pick<Engine, 'create' | 'internalLog' | 'knownEndOf' | 'lead'>;
   readonly logger: LoggerService;
   /** Add a new name to `JOURNAL_LOGS`, which a backup copies before the topics. */
   readonly logName: JournalLog;
@@ -49,6 +51,9 @@ export class JournalFollower<Followed extends Journal, Leader extends Term> {
   #timer: NodeJS.Timeout | undefined;
   #polling: Promise<void> | undefined;
   #problem: string | undefined;
+  /** The log's known end before the last poll that succeeded. */
+  #followedEnd: number | undefined;
+  #skippedPolls = 0;
 
   constructor(private readonly options: FollowerOptions<Followed, Leader>) {}
 
@@ -74,7 +79,7 @@ export class JournalFollower<Followed extends Journal, Leader extends Term> {
 
   /** Reads the log in the background, so that a large one does not delay startup. */
   async start(): Promise<void> {
-    this.#timer ??= setInterval(() => void this.#poll(), POLL_MS).unref();
+    this.#timer ??= setInterval(() => this.#pollIfNeeded(), POLL_MS).unref();
     await this.find();
     void this.#poll();
   }
@@ -143,6 +148,17 @@ export class JournalFollower<Followed extends Journal, Leader extends Term> {
     return this.#journal;
   }
 
+  #pollIfNeeded(): void {
+    const end = this.options.engine.knownEndOf?.(this.options.logName);
+    const isCurrent = end !== undefined && end === this.#followedEnd && this.#problem === undefined;
+    if (isCurrent && this.#skippedPolls < MAX_SKIPPED_POLLS) {
+      this.#skippedPolls += 1;
+      return;
+    }
+    this.#skippedPolls = 0;
+    void this.#poll();
+  }
+
   /** Never rejects. Does nothing before `start` and after `stop` was called. */
   async #poll(): Promise<void> {
     if (this.#timer === undefined) return;
@@ -151,14 +167,16 @@ export class JournalFollower<Followed extends Journal, Leader extends Term> {
   }
 
   async #follow(): Promise<void> {
-    const { engine, logger, role, contents } = this.options;
+    const { engine, logger, logName, role, contents } = this.options;
     try {
+      const end = engine.knownEndOf?.(logName);
       const journal = await this.find();
       await journal?.sync();
       // Only a node that has read the log offers to lead, so a restart does not hold up the leader's work.
       if (journal !== undefined && this.#timer !== undefined)
         this.#membership ??= await engine.lead(role, (leadership) => this.#lead(journal, leadership));
       this.#problem = undefined;
+      this.#followedEnd = end;
     } catch (error) {
       if (this.#timer === undefined) return;
       const problem = `cannot read the ${contents}: ${errorMessage(error)}`;

@@ -22,11 +22,15 @@ export interface FeedListener {
   messagesStaged(): void;
   /** The server has restarted, failed over or been restored, so commits that this node has seen may be gone. */
   serverChanged(): void;
+  /** Whether this node waits for no message. */
+  isResting(): boolean;
 }
 
 const RETRY_MS = 250;
 /** While other nodes append, polls come this many times as often. */
 const BUSY_FACTOR = 5;
+/** A resting node pauses for this many intervals, once nothing has changed for as long. */
+const REST = { intervals: 30, maxMs: 1_500 };
 /** More than the connections of any pooler. Forgetting a server process only costs a list of all topics. */
 const MAX_BACKENDS = 1000;
 /** Equals no incarnation, so every call fails. */
@@ -65,6 +69,7 @@ export class ChangeFeed implements LogContext {
   /** The last incarnation that had everything that this node has seen. */
   private checked: string | undefined;
   private claimsVersion: string | null | undefined;
+  private changedAtMs = -Infinity;
 
   constructor(
     readonly database: Database,
@@ -88,6 +93,11 @@ export class ChangeFeed implements LogContext {
   async refresh(): Promise<void> {
     this.database.assertAvailable();
     await this.loop.next();
+  }
+
+  /** Call it when the node may have stopped resting. */
+  wake(): void {
+    this.loop.wake();
   }
 
   stop(): Promise<void> {
@@ -147,6 +157,7 @@ export class ChangeFeed implements LogContext {
     if (this.backends.size >= MAX_BACKENDS) this.backends.clear();
     this.backends.add(backend);
     const hasGrown = this.applyTopics(topics);
+    if (hasGrown || Number(controlVersion) > since) this.changedAtMs = performance.now();
     this.control.catchUp(since, Number(controlVersion), rows.filter(([kind]) => kind === 'control').map(changeOf));
     if (claimsVersion !== this.claimsVersion) this.listener.claimsChanged();
     this.claimsVersion = claimsVersion;
@@ -154,7 +165,15 @@ export class ChangeFeed implements LogContext {
       this.stagedFloor.onWaiting(Number(staged));
       this.listener.messagesStaged();
     }
-    return this.database.options.pollIntervalMs / (hasGrown ? BUSY_FACTOR : 1);
+    return this.pauseMs(hasGrown);
+  }
+
+  private pauseMs(hasGrown: boolean): number {
+    const { pollIntervalMs } = this.database.options;
+    if (hasGrown) return pollIntervalMs / BUSY_FACTOR;
+    const restMs = Math.min(REST.intervals * pollIntervalMs, REST.maxMs);
+    const mayRest = this.listener.isResting() && performance.now() - this.changedAtMs >= restMs;
+    return mayRest ? Math.max(restMs, pollIntervalMs) : pollIntervalMs;
   }
 
   /** @returns whether another node has appended */

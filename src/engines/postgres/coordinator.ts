@@ -16,6 +16,8 @@ const CHECK_MS = 1000;
  * because nodes that compute different owners would leave topics without one.
  */
 const KNOWS_RANKS = '@@ranks';
+/** Every working node offers to lead these, and no message waits for them. */
+const UNHURRIED_ROLES: ReadonlySet<string> = new Set(['retention', 'jobs'].map((role) => ROLE_PREFIX + role));
 const CLAIMS_PER_CALL = 1000;
 /**
  * `survey` returns the same, but under the lock on `cluster`. The server would keep that lock for as long as a frozen
@@ -91,7 +93,14 @@ export class Coordinator {
       onLapse: () => {
         for (const group of this.groups.values()) if (group.isRole) fenceAll(group);
       },
+      isResting: () => this.isResting,
     });
+  }
+
+  /** Whether this node has joined nothing for which a message could wait. */
+  get isResting(): boolean {
+    for (const name of this.groups.keys()) if (!UNHURRIED_ROLES.has(name)) return false;
+    return true;
   }
 
   async start(): Promise<void> {

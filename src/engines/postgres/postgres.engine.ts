@@ -29,6 +29,7 @@ import type { PostgresOptions } from './postgres.options.js';
 import { PostgresStaging } from './postgres.staging.js';
 import type { PostgresTopicLog } from './postgres.topic-log.js';
 import { inspectSchema, prepareSchema, unfinishedMigration } from './schema/index.js';
+import { HAS_LEASE_SLOTS } from './session.js';
 import { SharedTransactions } from './shared-transactions.js';
 
 /** The engine on PostgreSQL. Any number of nodes share one schema. docs/internals/postgres-engine.md explains it. */
@@ -41,6 +42,8 @@ export class PostgresEngine implements Engine {
   private readonly commits: SharedTransactions<CheckpointCall>;
   private readonly topicListeners: Listeners<[TopicLog]>;
   private isOpen = false;
+  private hasLeaseSlots = false;
+  private hasReaders = false;
   private closing: Promise<void> | undefined;
 
   constructor(
@@ -57,6 +60,7 @@ export class PostgresEngine implements Engine {
       claimsChanged: () => this.coordinator.claimsChanged(),
       messagesStaged: () => this.staging.messagesStaged(),
       serverChanged: () => this.coordinator.session.end(),
+      isResting: () => !this.hasReaders && this.coordinator.isResting,
     });
     this.coordinator = new Coordinator(this.database, this.feed.locks, this.feed.topics, logger);
     this.commits = new SharedTransactions(this.database, this.feed.locks, combineCheckpoints);
@@ -72,7 +76,8 @@ export class PostgresEngine implements Engine {
     const { schema, isGuest = false } = database.options;
     try {
       await (isGuest ? inspectSchema(database) : prepareSchema(database, this.logger));
-      const [row] = await database.query('SELECT is_importing FROM cluster');
+      const [row] = await database.query(`SELECT is_importing, ${HAS_LEASE_SLOTS} FROM cluster`);
+      this.hasLeaseSlots = row?.[1] === 't';
       if (row?.[0] === 't') throw unfinishedMigration(database);
       // A migration cannot start once the node is registered.
       if (!isGuest) await this.coordinator.start();
@@ -98,6 +103,15 @@ export class PostgresEngine implements Engine {
     return this.feed.refresh();
   }
 
+  knownEndOf(name: string): number {
+    return this.feed.logs.get(name)?.nextOffset ?? -1;
+  }
+
+  watchTopics(): void {
+    this.hasReaders = true;
+    this.feed.wake();
+  }
+
   async create(topic: string): Promise<TopicLog> {
     assertLogName(topic);
     if (!this.feed.logs.has(topic)) {
@@ -120,7 +134,7 @@ export class PostgresEngine implements Engine {
   async join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Promise<Membership> {
     assertName('dispatcher name', dispatcher);
     for (const pattern of patterns) TopicPattern.of(pattern);
-    return this.coordinator.join(
+    return this.joinGroup(
       new Group(dispatcher, patterns, (grant, log) => {
         const lease = new PostgresClaim(grant, dispatcher, log as PostgresTopicLog, this.commits);
         return { lease, handOver: () => onClaim(lease) };
@@ -130,7 +144,7 @@ export class PostgresEngine implements Engine {
 
   async lead(role: string, onLead: (leadership: Leadership) => void): Promise<Membership> {
     assertName('role', role);
-    return this.coordinator.join(
+    return this.joinGroup(
       new Group(ROLE_PREFIX + role, [], (grant) => {
         const lease = new Lease(grant);
         return { lease, handOver: () => onLead(lease) };
@@ -139,11 +153,12 @@ export class PostgresEngine implements Engine {
   }
 
   async nodes(): Promise<readonly EngineNode[]> {
+    const leaseEnd = this.hasLeaseSlots ? 'coalesce(lease_end(expires_at, slot), expires_at)' : 'expires_at';
     const rows = await this.database.query(
       `SELECT name, host, started_at_ms, (
         SELECT json_agg(json_build_array(name, (SELECT name FROM topics WHERE id = topic_id)) ORDER BY name, topic_id)
         FROM claims WHERE owner = session)
-      FROM nodes WHERE expires_at > now() ORDER BY started_at_ms, name`,
+      FROM nodes WHERE ${leaseEnd} > now() ORDER BY started_at_ms, name`,
     );
     return rows.map(([id, host, startedAtMs, json]) => {
       const held = JSON.parse(json ?? '[]') as [string, string | null][];
@@ -194,6 +209,11 @@ export class PostgresEngine implements Engine {
 
   close(): Promise<void> {
     return (this.closing ??= this.shutDown());
+  }
+
+  private joinGroup(group: Group): Promise<Membership> {
+    if (this.coordinator.isResting) this.feed.wake();
+    return this.coordinator.join(group);
   }
 
   private async shutDown(): Promise<void> {

@@ -1,6 +1,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { Loop, RunningTimer } from '../../common/async/index.js';
+import { HAS_SYNCHRONOUS_STANDBY } from '../../common/postgres/index.js';
 import { type Database, type EngineLogger, isLockTimeout } from './database.js';
 import type { Statement } from './pipeline.js';
 import { settingName } from './postgres.options.js';
@@ -9,6 +10,7 @@ import { LONG_LOCK_MS } from './row-locks.js';
 /** The node stops using its claims after this part of the lease, well before another node can get them. */
 const TRUSTED_SHARE = 0.75;
 const RENEWALS_PER_LEASE = 10;
+const RENEWALS_AT_REST = 5;
 const RETRY_MS = 250;
 
 /** Comes first in a transaction that changes several claims. */
@@ -22,17 +24,22 @@ export const IS_CLAIM_LOCKED: string = `(SELECT true FROM claims same
 /** A claim that keeps its owner tells the next holder of a crash. */
 const RELEASE_ALL = 'UPDATE claims SET owner = NULL, epoch = NULL WHERE owner = $1';
 const RELEASE_UNLOCKED = `${RELEASE_ALL} AND NOT (${IS_CLAIM_LOCKED})`;
-const START = 'SELECT start_session($1, $2, $3, $4, $5)';
 /**
  * No lease is longer than 10 minutes. One that ends later was written while the database's clock was ahead, and would
  * keep the claims of a dead node. It starts again, so a live node can renew it. The update runs last and never waits.
  */
-const RENEW = `WITH redated AS (
+const REDATE = `WITH redated AS (
     UPDATE nodes SET expires_at = clock_timestamp() + $2::integer * interval '1ms' WHERE session IN (
       SELECT session FROM nodes
       WHERE session <> $1::uuid AND expires_at > clock_timestamp() + interval '11 minutes' AND isfinite(expires_at)
-      FOR UPDATE SKIP LOCKED))
-  SELECT renew_session($1, $2)`;
+      FOR UPDATE SKIP LOCKED))`;
+/** Whether the schema has migration 0009, which may be applied while this node runs. */
+export const HAS_LEASE_SLOTS = "to_regproc('renew_in_slot') IS NOT NULL";
+/** Only a commit that writes notices that a synchronous standby is absent. */
+const MAY_USE_SLOT = `${HAS_LEASE_SLOTS} AND NOT (${HAS_SYNCHRONOUS_STANDBY})`;
+const RENEW = `${REDATE} SELECT renew_session($1, $2), ${MAY_USE_SLOT}`;
+const RENEW_IN_SLOT = `${REDATE} SELECT renew_in_slot($1, $2), ${MAY_USE_SLOT}`;
+const START = `SELECT start_session($1, $2, $3, $4, $5), ${MAY_USE_SLOT}`;
 /** A claim names its owner until another node takes it, so a row with the same id gets the remaining ones back. */
 const RESUME = 'SELECT CASE WHEN renew_session($1, $2) THEN true ELSE start_session($1, $2, $3, $4, $5) END';
 
@@ -41,6 +48,8 @@ export interface SessionListener {
   onChange(): void;
   /** The lease has lapsed, so other nodes may have taken claims. */
   onLapse(): void;
+  /** Whether no message would wait for this node to take over from another. */
+  isResting(): boolean;
 }
 
 /**
@@ -60,6 +69,7 @@ export class Session {
   private readonly startedAtMs = Date.now();
   private readonly loop = new Loop(() => this.beat(), { onFailure: () => RETRY_MS });
   private hasRow = false;
+  private mayUseSlot = false;
   private renewedAtMs = -Infinity;
   private isLapsed = false;
   private expiry: RunningTimer | undefined;
@@ -141,6 +151,13 @@ export class Session {
     return TRUSTED_SHARE * this.database.options.leaseMs;
   }
 
+  /** After a slow call and during an outage, the renewal writes, which shows whether the server can still commit. */
+  private get renewal(): string {
+    const { outage, stalled, options } = this.database;
+    const isInDoubt = outage !== undefined || performance.now() - stalled.reportedAtMs < options.timeoutMs;
+    return this.mayUseSlot && !isInDoubt ? RENEW_IN_SLOT : RENEW;
+  }
+
   private notify(): void {
     for (const resolve of this.waiters.splice(0)) resolve();
   }
@@ -155,13 +172,14 @@ export class Session {
     const [row] = await this.database.probe(
       'heartbeat',
       isRenewal
-        ? { text: RENEW, values: [id, leaseMs] }
+        ? { text: this.renewal, values: [id, leaseMs] }
         : {
             text: current === undefined ? START : RESUME,
             values: [id, leaseMs, this.node, hostname(), this.startedAtMs],
           },
     );
     this.hasRow = true;
+    this.mayUseSlot = row?.[1] === 't';
     // A claim that was once reported as lost must not come back.
     if (this.id !== current) return 0;
     this.expiry?.clear();
@@ -177,6 +195,8 @@ export class Session {
       else this.term += 1;
       this.listener.onChange();
     }
-    return this.isRenewed ? leaseMs / RENEWALS_PER_LEASE : 0;
+    if (!this.isRenewed) return 0;
+    // A node that has just started has yet to join its dispatchers.
+    return leaseMs / (isRenewal && this.listener.isResting() ? RENEWALS_AT_REST : RENEWALS_PER_LEASE);
   }
 }

@@ -20,6 +20,8 @@ const END_STALLED = `SELECT pid, pg_terminate_backend(pid) FROM pg_stat_activity
  */
 export class StalledSessions implements SlowCalls {
   readonly afterMs: number;
+  /** When a call was last found to be slow. */
+  reportedAtMs: number = -Infinity;
   private isLooking = false;
 
   constructor(
@@ -32,6 +34,7 @@ export class StalledSessions implements SlowCalls {
 
   /** @param holders the ids of transactions for which calls wait in this process, and not on the server */
   report(holders: readonly string[] = []): void {
+    this.reportedAtMs = performance.now();
     if (!this.isLooking) void this.endStalled(holders);
   }
 

@@ -15,6 +15,7 @@ import { LOGS } from './0001-logs.sql.js';
 import { NEWEST_HEAD } from './0002-newest-head.sql.js';
 import { EARLY_RELEASE, EARLY_RELEASE_VERSION } from './0006-early-release.sql.js';
 import { UNLOCKED_FLUSH, UNLOCKED_FLUSH_VERSION } from './0008-unlocked-flush.sql.js';
+import { LEASE_SLOTS, LEASE_SLOTS_VERSION } from './0009-lease-slots.sql.js';
 import { hasVersionTable, migrate, type Migration } from './migrate.js';
 
 /** A node does not start on a higher version. */
@@ -35,6 +36,7 @@ const OPTIONAL: readonly Migration[] = [
   { version: -2, sql: NEWEST_HEAD, isPresent: HAS_NEWEST_HEAD },
   { version: EARLY_RELEASE_VERSION, sql: EARLY_RELEASE },
   { version: UNLOCKED_FLUSH_VERSION, sql: UNLOCKED_FLUSH, isPresent: HAS_UNLOCKED_FLUSH },
+  { version: LEASE_SLOTS_VERSION, sql: LEASE_SLOTS },
 ];
 const MIN_SERVER_VERSION = 130_000;
 const TABLES = ['cluster', 'topics', 'heads', 'messages', 'staged', 'control', 'nodes', 'claims'];
@@ -120,7 +122,7 @@ async function migrateOptional(database: Database, logger: EngineLogger): Promis
   } catch (error) {
     logger.warn(
       `schema ${database.options.schema} lacks an optional migration, so publishes can slow down during long ` +
-        `transactions or with several nodes: ${errorMessage(error)}; ` +
+        `transactions or with several nodes, and idle nodes write: ${errorMessage(error)}; ` +
         'to apply it, start a node as the owner of the tables while no dump runs',
     );
   }

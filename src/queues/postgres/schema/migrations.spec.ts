@@ -1,6 +1,10 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from '@jest/globals';
-import { EARLY_RELEASE_VERSION, UNLOCKED_FLUSH_VERSION } from '../../../engines/postgres/schema/index.js';
+import {
+  EARLY_RELEASE_VERSION,
+  LEASE_SLOTS_VERSION,
+  UNLOCKED_FLUSH_VERSION,
+} from '../../../engines/postgres/schema/index.js';
 import { JOB_MIGRATIONS } from './migrations.js';
 
 describe('the migrations of job queues', () => {
@@ -15,7 +19,7 @@ describe('the migrations of job queues', () => {
 
   // A repeated version would be skipped, and a positive one would keep older nodes from starting.
   it('have the versions from -3 down in order, except that of the engine', () => {
-    const ofTopics = [EARLY_RELEASE_VERSION, UNLOCKED_FLUSH_VERSION];
+    const ofTopics = [EARLY_RELEASE_VERSION, UNLOCKED_FLUSH_VERSION, LEASE_SLOTS_VERSION];
     const free = Array.from({ length: 100 }, (_, index) => -3 - index).filter((each) => !ofTopics.includes(each));
 
     expect(JOB_MIGRATIONS.map(({ version }) => version)).toEqual(free.slice(0, JOB_MIGRATIONS.length));
