@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { type Clock, CLOCK_SKEW_MS, isClockJump, originOf } from '../common/async/index.js';
+import { type Clock, CLOCK_SKEW_MS, elapsedOriginOf, isClockJump } from '../common/async/index.js';
 import { epochMsOf } from '../core/index.js';
 import { PublishRefusedError } from '../message/index.js';
 
@@ -51,7 +51,7 @@ export function delayStartOf(clock: Clock): DelayStart {
   const clockId = clockIds.get(clock) ?? randomUUID();
   clockIds.set(clock, clockId);
   const atMs = clock.now();
-  return { atMs, originMs: Math.round(originOf(clock, atMs)), clockId };
+  return { atMs, originMs: Math.round(elapsedOriginOf(clock, atMs)), clockId };
 }
 
 /** How far the wall clock was set since a delay began. After a restart, only a start in the future shows that. */

@@ -1,4 +1,4 @@
-import { type Clock, CLOCK_SKEW_MS, isClockJump, originOf } from '../../common/async/index.js';
+import { type Clock, CLOCK_SKEW_MS, elapsedOriginOf, isClockJump } from '../../common/async/index.js';
 import type { FormerDue, MessageRecord } from './delay-record.js';
 
 const MAX_FORMER = 3;
@@ -20,7 +20,7 @@ export class DelayClock {
     private readonly clock: Clock,
     private readonly shift: (byMs: number) => boolean,
   ) {
-    this.#originMs = originOf(clock);
+    this.#originMs = elapsedOriginOf(clock);
   }
 
   get isUnsaved(): boolean {
@@ -34,7 +34,7 @@ export class DelayClock {
   /** The wall time. It follows a jump first, so the result can be compared with the index until the next await. */
   now(): number {
     const nowMs = this.clock.now();
-    const [beforeMs, originMs] = [this.#originMs, originOf(this.clock, nowMs)];
+    const [beforeMs, originMs] = [this.#originMs, elapsedOriginOf(this.clock, nowMs)];
     this.#originMs = originMs;
     if (!isClockJump(beforeMs, originMs)) return nowMs;
     const byMs = Math.round(originMs - beforeMs);

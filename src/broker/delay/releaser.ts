@@ -1,5 +1,13 @@
 import type { LoggerService } from '@nestjs/common';
-import { backoffMs, type Clock, inBackground, Semaphore, WaitEnd } from '../../common/async/index.js';
+import {
+  backoffMs,
+  type Clock,
+  elapsedMsOf,
+  inBackground,
+  Semaphore,
+  waitElapsed,
+  WaitEnd,
+} from '../../common/async/index.js';
 import { type EngineProblem, ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { Compaction, type Term } from '../journal/index.js';
 import { type ReleaseDependencies, releaseNext } from './topic-release.js';
@@ -32,7 +40,7 @@ export class Releaser implements Term {
   #timer: WaitEnd | undefined;
   /** No topic without a task is due before this time. */
   #wakeAt = Infinity;
-  /** When the timer ends, on the monotonic clock. A jump of the wall clock separates it from `wakeAt`. */
+  /** When the timer ends, by `elapsedMsOf`. A jump of the wall clock separates it from `wakeAt`. */
   #timerEndsMs = Infinity;
 
   constructor(private readonly deps: ReleaserDependencies) {
@@ -57,7 +65,7 @@ export class Releaser implements Term {
     if (this.#stop.aborted || !this.deps.journal.isReady) return;
     this.#start(COMPACTION);
     const { clock } = this.deps;
-    const isBeforeTimer = dueAt - clock.now() < this.#timerEndsMs - clock.monotonicMs() - CLOCK_SLACK_MS;
+    const isBeforeTimer = dueAt - clock.now() < this.#timerEndsMs - elapsedMsOf(clock) - CLOCK_SLACK_MS;
     if (dueAt < this.#wakeAt || isBeforeTimer) this.#sleepUntil(Math.min(dueAt, this.#wakeAt));
   }
 
@@ -84,8 +92,8 @@ export class Releaser implements Term {
     if (wakeAt === Infinity) return;
     const timer = (this.#timer = new WaitEnd());
     const ms = Math.min(wakeAt - clock.now(), MAX_SLEEP_MS);
-    this.#timerEndsMs = clock.monotonicMs() + ms;
-    const due = ms > 0 ? clock.sleep(ms, timer) : Promise.resolve();
+    this.#timerEndsMs = elapsedMsOf(clock) + ms;
+    const due = ms > 0 ? waitElapsed(clock, ms, timer) : Promise.resolve();
     // A publish sets the timer. The releases and all later timers must not stay in its context.
     void inBackground(() => due.then(() => (timer.aborted ? undefined : this.#scan())));
   }

@@ -1,4 +1,4 @@
-import { backoffMs, WaitEnd, type Backoff } from '../../common/async/index.js';
+import { type Backoff, backoffMs, elapsedMsOf, waitElapsed, WaitEnd } from '../../common/async/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { ClaimEnded, Stopped, Superseded, type WorkerRuntime } from './dispatcher.runtime.js';
 import type { ResponseExcerpt } from './response-excerpts.js';
@@ -42,7 +42,7 @@ export class Retrier {
   isStuck = false;
   /** In epoch milliseconds. Set only while it waits. */
   nextTryAt: number | undefined;
-  /** The same on the monotonic clock. Cleared as soon as the wait is cut short. */
+  /** The same by `elapsedMsOf`. Cleared as soon as the wait is cut short. */
   dueAt: number | undefined;
   private wait: WaitEnd | undefined;
 
@@ -134,9 +134,9 @@ export class Retrier {
 
     this.wait = new WaitEnd();
     this.nextTryAt = clock.now() + waitMs;
-    this.dueAt = clock.monotonicMs() + waitMs;
+    this.dueAt = elapsedMsOf(clock) + waitMs;
     worker.setBackingOff(true);
-    await clock.sleep(waitMs, this.wait);
+    await waitElapsed(clock, waitMs, this.wait);
     this.wait = undefined;
     this.nextTryAt = this.dueAt = undefined;
     // Also when stopping, because a worker with lanes counts these calls.

@@ -1,3 +1,4 @@
+import { hostSleptMs } from './host-sleep.js';
 import * as realTimers from './real-timers.js';
 
 /** Cancels a wait early: an `AbortSignal` or the much cheaper `WaitEnd`. */
@@ -24,12 +25,18 @@ export interface Clock {
    * @internal
    */
   readonly isSimulated?: boolean;
+  /**
+   * How long the host has slept since an arbitrary origin. `monotonicMs` and `sleep` do not count that time.
+   * @internal
+   */
+  sleptMs?(): number;
 }
 
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonicMs: () => performance.now(),
   sleep: (ms, signal) => sleep(ms, signal, true),
+  sleptMs: hostSleptMs,
 };
 
 /**

@@ -33,4 +33,5 @@ export { Semaphore } from './semaphore.js';
 export { untilAborted } from './until-aborted.js';
 export { WaitEnd } from './wait-end.js';
 export { closedWhileConnecting, whenConnected } from './when-connected.js';
+export { elapsedMsOf, elapsedOriginOf, waitElapsed } from './elapsed-time.js';
 export { ignore } from './ignore.js';

@@ -95,7 +95,7 @@ export class LaneDelivery implements RetryingWorker {
     return { offset, key: lane.key, ...delivery.countsOf(offset), nextTryAt, problem };
   }
 
-  /** When its retry is due on the monotonic clock, if it may be parked until then. */
+  /** When its retry is due by `elapsedMsOf`, if it may be parked until then. */
   get parkableUntil(): number | undefined {
     return this.wait?.isNoted === true ? this.retrier.dueAt : undefined;
   }

@@ -1,3 +1,4 @@
+import { elapsedMsOf } from '../../../common/async/index.js';
 import type { Checkpoint } from '../../../core/index.js';
 import { readStored } from '../../../message/index.js';
 import { remainingMs } from '../retries/failures.js';
@@ -103,7 +104,7 @@ async function parkedLanesOf(
         if (!hasParked || (parked.headOf(key, head) ?? Infinity) < head) continue;
         parked.remove(key, head);
         const waitMs = remainingMs(note, clock.now(), dispatcher.backoff.maxMs);
-        parked.add(key, { head, dueAt: clock.monotonicMs() + waitMs, attempts, unreadFrom: Infinity, unreadTo: -1 });
+        parked.add(key, { head, dueAt: elapsedMsOf(clock) + waitMs, attempts, unreadFrom: Infinity, unreadTo: -1 });
         stuck.onRestored(note, waitMs);
       }
     }

@@ -17,7 +17,7 @@ const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
 /** A lane outside the window. */
 export interface ParkedLane {
   readonly head: number;
-  /** On the monotonic clock. */
+  /** By `elapsedMsOf`. */
   readonly dueAt: number;
   readonly attempts: number;
   /** The key's later messages are from here to `unreadTo`. Infinity if it has none. */

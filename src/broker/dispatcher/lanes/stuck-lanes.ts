@@ -1,4 +1,4 @@
-import { WaitEnd } from '../../../common/async/index.js';
+import { elapsedMsOf, waitElapsed, WaitEnd } from '../../../common/async/index.js';
 import { ITEM_BYTES, MEMORY_BUDGETS } from '../../../common/options/index.js';
 import { isHalted } from '../directives.js';
 import type { RetryNote } from '../retries/retry-record.js';
@@ -54,7 +54,7 @@ export class StuckLanes {
     const { clock } = this.deps.runtime;
     const parked = [...(this.samples?.values() ?? [])];
     for (const { head, attempts, dueAt } of table?.parked?.earliest(MAX_SAMPLES, Infinity) ?? []) {
-      const nextTryAt = clock.now() + Math.max(0, Math.round(dueAt - clock.monotonicMs()));
+      const nextTryAt = clock.now() + Math.max(0, Math.round(dueAt - elapsedMsOf(clock)));
       if (parked.length < MAX_SAMPLES && !this.samples?.has(head)) parked.push({ offset: head, attempts, nextTryAt });
     }
     const inWindow = Array.from(this.deliveries.values(), (delivery) => delivery.asStuck);
@@ -112,7 +112,7 @@ export class StuckLanes {
     const { parked } = table;
     if (parked === undefined) return undefined;
     const isForSkip = parked.dueAt === FOR_SKIP;
-    const untilMs = this.isHeldBack(table) ? FOR_SKIP : this.deps.runtime.clock.monotonicMs();
+    const untilMs = this.isHeldBack(table) ? FOR_SKIP : elapsedMsOf(this.deps.runtime.clock);
     if (parked.dueAt > untilMs) return undefined;
     const room = Math.max(this.roomIn(table), Number(isForSkip));
     const heads = parked.earliest(room, untilMs).map(({ head }) => head);
@@ -125,7 +125,7 @@ export class StuckLanes {
     const { claim, retries, runtime } = this.deps;
     const awaitsNodes = table.isFull && claim.log.isShared && runtime.retries !== undefined && !retries.mayPark;
     if (table.parked === undefined && !awaitsNodes) return this.endTimer();
-    const nowMs = runtime.clock.monotonicMs();
+    const nowMs = elapsedMsOf(runtime.clock);
     const parkedAt = this.isHeldBack(table) ? Infinity : (table.parked?.dueAt ?? Infinity);
     // It may have become due since `dueHeads`.
     const dueAt = parkedAt <= nowMs ? (this.dueHeads(table) === undefined ? Infinity : nowMs) : parkedAt;
@@ -134,7 +134,7 @@ export class StuckLanes {
     this.endTimer();
     const wait = new WaitEnd();
     this.timer = { dueAt: wakeAt, wait };
-    void runtime.clock.sleep(Math.min(Math.ceil(wakeAt - nowMs), 2 ** 31 - 1), wait).then(() => {
+    void waitElapsed(runtime.clock, Math.min(Math.ceil(wakeAt - nowMs), 2 ** 31 - 1), wait).then(() => {
       if (wait.aborted) return undefined;
       this.timer = undefined;
       return this.wake();
@@ -146,7 +146,7 @@ export class StuckLanes {
     for (const [{ head }, { retrier }] of this.deliveries) if (isSkipped?.(head) ?? true) retrier.endWait();
     this.endTimer();
     if (this.deps.stopping.aborted) return;
-    const dueAt = isSkipped === undefined ? this.deps.runtime.clock.monotonicMs() : FOR_SKIP;
+    const dueAt = isSkipped === undefined ? elapsedMsOf(this.deps.runtime.clock) : FOR_SKIP;
     table?.parked?.hurry(dueAt, isSkipped ?? (() => true));
   }
 
