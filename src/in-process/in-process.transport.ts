@@ -1,6 +1,6 @@
 import { Principal } from '../broker/auth/index.js';
 import type { PublishService } from '../broker/publish/index.js';
-import type { WaitSignal } from '../common/async/index.js';
+import { setImmediate, type WaitSignal } from '../common/async/index.js';
 import { headersOf, type HttpAnswer } from '../common/http/index.js';
 import {
   type CancelRequest,
@@ -39,21 +39,31 @@ export class InProcessTransport implements ProducerTransport {
       path === '/messages/batch'
         ? this.publishes.publishBatch(request, body, this.principal)
         : this.publishes.publish(request, body, this.principal);
-    return this.answer(publish);
+    return this.answer(publish, signal);
   }
 
   cancel({ path, signal }: WithWaitSignal<CancelRequest>): Promise<TransportAnswer> {
     if (signal.aborted) return Promise.reject(new TransportError('aborted', false));
-    return this.answer(() => this.publishes.cancel(path, this.principal));
+    return this.answer(() => this.publishes.cancel(path, this.principal), signal);
   }
 
   async close(): Promise<void> {}
 
   /** If the store cannot open, the broker refuses the call, and startup fails with the cause. */
-  private answer(call: () => Promise<HttpAnswer>): Promise<TransportAnswer> {
+  private answer(call: () => Promise<HttpAnswer>, signal: WaitSignal): Promise<TransportAnswer> {
     const answer = this.opening?.()?.then(call, call) ?? call();
-    return this.whilePublishing(answer.then(transportAnswerOf));
+    return abortable(this.whilePublishing(answer.then(transportAnswerOf)), signal);
   }
+}
+
+/** The store may not respond, as when its owner is paused. As over HTTP, an aborted request may still take effect. */
+function abortable(answer: Promise<TransportAnswer>, signal: WaitSignal): Promise<TransportAnswer> {
+  return new Promise((resolve, reject) => {
+    // An answer of the same turn still counts. A test's fake timers can pass a timeout before any promise continues.
+    const abort = (): void => void setImmediate(() => reject(new TransportError('aborted', true)));
+    signal.addEventListener('abort', abort);
+    void answer.then(resolve, reject).then(() => signal.removeEventListener('abort', abort));
+  });
 }
 
 function transportAnswerOf({ status, headers, body }: HttpAnswer): TransportAnswer {

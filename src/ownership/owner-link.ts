@@ -74,6 +74,11 @@ export class OwnerLink {
     return this.#silentPings >= SILENT_PINGS;
   }
 
+  /** For at least this long, the owner has left a request without any response. */
+  get silentMs(): number {
+    return Math.max(0, this.#silentPings - 1) * PING_MS;
+  }
+
   /** Resolves when the owner next says whether it serves, or when the connection ends. It has one caller at a time. */
   nextGreeting(): Promise<void> {
     return new Promise((resolve) => (this.#onGreeting = resolve));

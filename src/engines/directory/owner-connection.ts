@@ -347,7 +347,7 @@ export class OwnerConnection {
       const isIdle = this.#pending.size === 0;
       const isOut = hasRoute ? link?.isSilent === true : !isOwnerOpening && !(this.#isGuest && isIdle);
       if (isIdle) this.#outageTimer?.unref();
-      this.#outageMs = isOut ? this.#outageMs + TICK_MS : 0;
+      this.#outageMs = isOut ? Math.max(this.#outageMs + TICK_MS, link?.silentMs ?? 0) : 0;
       if (this.#outageMs <= Math.max(limitMs, GUEST_WAIT_MS, this.deps.busyWaitMs ?? 0)) return;
       const outage = new MmmqError(ErrorCode.IO, this.problem);
       for (const pending of Array.from(this.#pending)) if (pending.name !== 'resume') this.#abandon(pending, outage);
