@@ -3,7 +3,6 @@ import type { DirectoryService, HeldDirectory } from './directory-service.js';
 import type { DirectoryPort, ServiceName } from './directory.port.js';
 import { Endpoint } from './endpoint.js';
 import { type Dismissal, heldRoleOf, type Role } from './rules.js';
-import { MOVE_AFTER_TAKEOVER_MS } from './timing.js';
 
 /** What a service needs of its `Owner`. */
 export interface ServiceOwner extends HeldDirectory {
@@ -12,6 +11,8 @@ export interface ServiceOwner extends HeldDirectory {
   readonly hasBroker: boolean;
   /** Decides again whether to move, to pause and to admit. */
   update(): void;
+  /** Resolves when the service may open here, or has been dismissed because a thread opens it. */
+  place(owned: OwnedService, isForThread: boolean): Promise<void>;
   /** Call it when another process has asked for a service that is not reachable yet. */
   expectNewcomer(): void;
   /** @param hasFailed whether the service failed to open, and so must leave no lock file that it has created */
@@ -48,10 +49,12 @@ export class OwnedService<Service extends DirectoryService = DirectoryService> {
   dismissal: Dismissal | undefined;
   /** Resolves when the service has left its owner. Never rejects. */
   readonly left: Promise<void>;
+  /** Resolves when it is decided whether the service opens in this thread. Never rejects. */
+  readonly placed: Promise<void>;
   #onLeft!: () => void;
+  #onPlaced!: () => void;
   #phase: 'opening' | 'serving' | 'closing' = 'opening';
   #isTakeover = false;
-  #staysUntilMs = 0;
   #onDemand: OnDemand | undefined;
   #hasWarned = false;
 
@@ -62,6 +65,7 @@ export class OwnedService<Service extends DirectoryService = DirectoryService> {
     this.service = options.newService(owner);
     this.endpoint = options.endpoint ?? endpointOf(owner.port, options.name, options.role());
     this.left = new Promise((resolve) => (this.#onLeft = resolve));
+    this.placed = new Promise((resolve) => (this.#onPlaced = resolve));
   }
 
   get role(): Role {
@@ -85,11 +89,6 @@ export class OwnedService<Service extends DirectoryService = DirectoryService> {
     return this.service.isIdle === true && this.endpoint?.hasConnections !== true;
   }
 
-  /** Whether the nodes of the previous owner may still be on their way here. */
-  get awaitsSurvivors(): boolean {
-    return this.owner.port.nowMs() < this.#staysUntilMs;
-  }
-
   /** A guest is served where the store is. */
   get wantsMove(): boolean {
     return this.isStaying && this.service.mayMove !== false && this.endpoint?.has('application') === true;
@@ -110,6 +109,8 @@ export class OwnedService<Service extends DirectoryService = DirectoryService> {
     if (endpoint !== undefined && (!isTopics || (await endpoint.isMissed()))) await this.#listen(endpoint, isTopics);
     if (options.role() === 'thread' && endpoint?.hasListened !== true)
       throw new MmmqError(ErrorCode.IO, 'its own process cannot reach it without a socket');
+    await this.owner.place(this, options.startThread !== undefined && (await this.#followsOwner()));
+    this.#onPlaced();
     if (this.isStaying) await this.service.open(this.#isTakeover);
   }
 
@@ -117,7 +118,6 @@ export class OwnedService<Service extends DirectoryService = DirectoryService> {
   beginServing(): void {
     if (!this.isStaying) return;
     this.#phase = 'serving';
-    if (this.#isTakeover) this.#staysUntilMs = this.owner.port.nowMs() + MOVE_AFTER_TAKEOVER_MS;
     this.#onDemand = this.options.newOnDemand?.(this.owner);
     void this.#onDemand?.check();
     this.owner.update();
@@ -143,6 +143,7 @@ export class OwnedService<Service extends DirectoryService = DirectoryService> {
   async close(isHandover: boolean, hasFailed: boolean = false): Promise<void> {
     const { endpoint, service } = this;
     this.#phase = 'closing';
+    this.#onPlaced();
     service.stop();
     try {
       await endpoint?.stop();
@@ -155,6 +156,11 @@ export class OwnedService<Service extends DirectoryService = DirectoryService> {
         return endpoint?.dismiss();
       });
     }
+  }
+
+  /** A process that has just started may win the lock against the nodes of the previous owner. */
+  async #followsOwner(): Promise<boolean> {
+    return this.options.hasHadOwner || (this.#isTakeover && this.owner.port.folders.topics.hasListener('broker'));
   }
 
   async #keepListening(): Promise<void> {

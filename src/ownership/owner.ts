@@ -12,7 +12,8 @@ export type InOrder = (change: () => Promise<void>) => Promise<void>;
 /**
  * The lock of a directory in this thread, with at most one service for the topics and one for the jobs. It is held
  * from the first join to the last leave, so no other process gets in between. The owner applies the rules: it dismisses
- * a service that is outranked or idle, and moves all services to a thread when another application connects.
+ * a service that is outranked or idle, and moves all services to a thread at a takeover, or when another application
+ * connects.
  */
 export class Owner implements ServiceOwner {
   readonly path: string;
@@ -22,6 +23,8 @@ export class Owner implements ServiceOwner {
   /** Where others wait while only guests are here. They are never admitted, and find the lock free afterwards. */
   #demandEndpoint: Endpoint | undefined;
   #isStartingThread = false;
+  /** The last attempt to start a thread. Never rejects. */
+  #threadStart: Promise<void> | undefined;
   #checkDueAtMs = Infinity;
   #expectsUntilMs = 0;
 
@@ -79,8 +82,8 @@ export class Owner implements ServiceOwner {
   update(): void {
     const ownedServices = [...this.#ownedServices.values()];
     const mover = this.#mover;
-    const mayMove = mover !== undefined && !this.#isMoving && !ownedServices.some((owned) => owned.awaitsSurvivors);
-    if (mayMove && ownedServices.some((owned) => owned.wantsMove)) void this.#move(mover);
+    const mayMove = mover !== undefined && !this.#isMoving;
+    if (mayMove && ownedServices.some((owned) => owned.wantsMove)) this.#threadStart = this.#move(mover);
     const isMoving = this.#isMoving;
     const hasStranger = ownedServices.some(({ endpoint }) => endpoint?.hasStranger === true);
     if (hasStranger) this.#expectsUntilMs = 0;
@@ -93,6 +96,18 @@ export class Owner implements ServiceOwner {
       // A newcomer's first message or job could block this thread while the store is still here.
       if (!isMoving) owned.admit();
     }
+  }
+
+  /** After a takeover, the first job or message could block this thread before any other process has connected. */
+  async place(owned: OwnedService, isForThread: boolean): Promise<void> {
+    const { name } = owned.options;
+    if (name === 'jobs') await this.#ownedServices.get('topics')?.placed;
+    if (!isForThread) return;
+    await this.#threadStart;
+    if (!owned.isStaying || name !== this.#moverName) return;
+    this.#threadStart = this.#move(owned);
+    this.update();
+    await this.#threadStart;
   }
 
   expectNewcomer(): void {
@@ -110,9 +125,13 @@ export class Owner implements ServiceOwner {
     return this.#isStartingThread || [...this.#ownedServices.values()].some(({ dismissal }) => dismissal === 'move');
   }
 
+  get #moverName(): ServiceName | undefined {
+    return moverOf(this.#ownedServices.get('topics')?.role, this.#ownedServices.get('jobs')?.role);
+  }
+
   /** The service whose thread can take the directory now. A replay of jobs can be interrupted, but no recovery. */
   get #mover(): OwnedService | undefined {
-    const name = moverOf(this.#ownedServices.get('topics')?.role, this.#ownedServices.get('jobs')?.role);
+    const name = this.#moverName;
     const owned = name && this.#ownedServices.get(name);
     if (owned?.options.startThread === undefined) return undefined;
     return (name === 'topics' ? owned.isServing : owned.isStaying) ? owned : undefined;

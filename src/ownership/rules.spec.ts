@@ -72,7 +72,7 @@ describe('a broker that waits for a shared directory', () => {
     owner[end]();
     await simulation.world.runFor(3 * LOCK_WAIT_MS);
     expect(broker.started?.error).toMatchObject({ code: 'MMMQ_LOCKED' });
-    expect(simulation.disk.holder).toBe(survivor.main);
+    expect(simulation.disk.holder?.pid).toBe(survivor.pid);
   });
 
   it('gets it once the last node has died', async () => {
@@ -84,19 +84,25 @@ describe('a broker that waits for a shared directory', () => {
 });
 
 describe('the winner of a takeover', () => {
-  it.each([1, 2, 3, 4, 5])('serves the topics of a survivor with jobs before it moves, with seed %i', async (seed) => {
+  const kinds = [{ topics: 'node', jobs: 'jobs' }, { topics: 'node' }, { jobs: 'jobs' }] as const;
+  const cases = kinds.flatMap((roles) => [1, 2, 3, 4].map((seed) => [roles, seed] as const));
+
+  it.each(cases)('with %j opens the store only in its thread, with seed %i', async (roles, seed) => {
     const simulation = new Simulation(seed);
-    const { world, processes } = simulation;
-    for (let count = 0; count < 3; count += 1) {
-      simulation.start({ topics: 'node', jobs: 'jobs' }, LOCK_WAIT_MS);
+    const { world, disk, processes } = simulation;
+    for (let count = 0; count < 2 + (seed % 2); count += 1) {
+      simulation.start(roles, LOCK_WAIT_MS);
       await world.runFor(STEP_MS);
     }
     const [owner, ...survivors] = processes;
-    const states = () => survivors.map(({ users }) => users[0].route.stateName).sort();
+    const states = () => survivors.flatMap(({ users }) => users.map(({ route }) => route.stateName));
+    const seen = new Set<string>();
     owner.kill();
-    await world.runFor(10);
-    while (survivors.every(({ threadCount }) => threadCount === 0)) await world.runFor(1);
-    expect(states()).toEqual(['client', 'serving']);
+    for (let ms = 0; ms < STEP_MS; ms += 2) {
+      await world.runFor(2);
+      for (const state of states()) seen.add(state);
+    }
+    expect([seen.has('serving'), new Set(states()), disk.holder?.isWorker]).toEqual([false, new Set(['client']), true]);
   });
 
   it.each([

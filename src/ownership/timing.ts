@@ -36,8 +36,6 @@ export const GUEST_WAIT_MS: number = QUIET_MS + NOTICE_MS;
 /** How long a command waits for a busy application, which needs three turns of its event loop to notice it. */
 export const BUSY_OWNER_MS = 15_000;
 
-/** A move admits no node, so after a takeover the survivors first get this long to list their claims. */
-export const MOVE_AFTER_TAKEOVER_MS = 1_000;
 /** An owner whose check is this late runs code that computes. Each of its steps then waits for that code. */
 export const BUSY_MS = 100;
 /** How long a busy owner pauses its own work for a process that has asked for a service, and has yet to connect. */

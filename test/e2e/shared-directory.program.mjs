@@ -67,6 +67,7 @@ let isStreaming = false;
 const alive = setInterval(() => undefined, 60_000);
 const commands = {
   publish: async (topic, content, more) => (await producer.produce(topic, content, more)).offset,
+  cancel: (topic, id) => producer.cancel(topic, id),
   publishAll: async (messages) => void (await producer.produceBatch(messages)),
   /** Publishes one message after the other, and records each acknowledgement. */
   stream(topic) {

@@ -112,6 +112,40 @@ describe('processes that share a directory', () => {
     expect([lines(/thread started/)[0], lines(/ error /)]).toEqual(['owner thread started', []]);
   });
 
+  it('can restart while the worker that has taken over is blocked by a job', async () => {
+    const { start, seen, fileOf } = await application();
+    const [holdUntil, blocksUntil] = [fileOf('next'), fileOf('go')];
+    const owner = await start('owner');
+    await start('worker', { works: true });
+    await owner.run('addJob', { text: 'held', holdUntil });
+    await owner.run('addJob', { text: 'long', blocksUntil });
+    await seen(/worker got job held/);
+    await owner.close();
+    await writeFile(holdUntil, '');
+    await seen(/worker got job long/);
+
+    const web = await start('web');
+    await web.run('addJob', { text: 'meanwhile' });
+    expect(await web.run('publish', 'order.a', { text: 'meanwhile' })).toBe(0);
+    await writeFile(blocksUntil, '');
+    await seen(/worker got job meanwhile/);
+  });
+
+  it("keep a producer's timeouts while the owner is paused, and store a repeated attempt once", async () => {
+    const { start, stored } = await application();
+    const owner = await start('owner');
+    await owner.run('publish', 'order.a', { text: 'before' });
+    const web = await start('web', { options: { shared: true, producer: { timeoutMs: 100, deadlineMs: 1000 } } });
+    owner.kill('SIGSTOP');
+    const timedOut = { message: expect.stringMatching(/no response within \d+ ms|deadline passed .*: aborted/) };
+    await expect(web.run('publish', 'order.a', { text: 'paused' })).rejects.toMatchObject(timedOut);
+    await expect(web.run('publish', 'order.new', {}, { delayMs: 60_000 })).rejects.toMatchObject(timedOut);
+    await expect(web.run('cancel', 'order.a', 'x')).rejects.toMatchObject(timedOut);
+    owner.kill('SIGCONT');
+    await web.close();
+    expect(await stored('order.a')).toEqual(['before', 'paused']);
+  });
+
   it('move topics and jobs to one thread when a process with only jobs connects', async () => {
     const { dir, start, seen, lines, fileOf } = await application();
     const owner = await start('owner', { listeners: ORDERS, works: true });

@@ -45,7 +45,7 @@ export const OWNERSHIP_MUTANTS: readonly Mutant[] = [
     'if (other !== undefined && !wasBroker) {',
   ),
   mutant('an owner admits newcomers during its move', TABLE, OWNER, 'if (!isMoving) owned.admit();', 'owned.admit();'),
-  mutant('job queues move an owner that awaits survivors', TABLE, OWNER, 'owned.awaitsSurvivors', 'owned.isOpening'),
+  mutant('a takeover opens the store in the main thread', TABLE, OWNER, 'if (!isForThread) return;', 'return;'),
   mutant('an owner goes on working during its move', SIMULATION, OWNER, 'isMoving || awaitsNewcomer', 'awaitsNewcomer'),
   mutant(
     'an owner stays although its thread is ready',
