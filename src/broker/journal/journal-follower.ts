@@ -1,5 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
-import { inBackground, systemClock, WaitEnd } from '../../common/async/index.js';
+import { clearInterval, inBackground, setInterval, systemClock, WaitEnd } from '../../common/async/index.js';
 import {
   type Engine,
   ErrorCode,
