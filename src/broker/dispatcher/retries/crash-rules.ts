@@ -6,6 +6,8 @@ const DEFAULT_MAX_CRASHES = 5;
 const MIN_CRASHES_FOR_MAX_ATTEMPTS = 3;
 /** Most crashes are nobody's fault, such as a kill during a deploy, so the first check delays the others little. */
 const FIRST_ISOLATION_MS = 1_000;
+/** A cron method has no timeout to speak of, and its run may take hours. */
+const MAX_ISOLATION_MS = 300_000;
 
 type Limits = Pick<DispatcherSettings, 'maxAttempts' | 'maxCrashes' | 'timeoutMs'>;
 
@@ -17,7 +19,7 @@ export function crashLimitOf({ maxCrashes = DEFAULT_MAX_CRASHES, maxAttempts = I
 /** How long the others wait for a suspect. The run that can make it a dead letter is alone until its call ends. */
 export function isolationMsOf(crashes: number, limits: Limits): number {
   if (crashes + 1 >= crashLimitOf(limits)) return Infinity;
-  return crashes === 1 ? Math.min(FIRST_ISOLATION_MS, limits.timeoutMs) : limits.timeoutMs;
+  return Math.min(crashes === 1 ? FIRST_ISOLATION_MS : MAX_ISOLATION_MS, limits.timeoutMs);
 }
 
 /** @param mayHaveFrozen whether another node may have taken over from a process that was only blocked */
