@@ -29,6 +29,8 @@ export {
   RetryLater,
 } from './consumer/index.js';
 export {
+  DurableCron,
+  type DurableCronOptions,
   DurableEventsHandler,
   type DurableEventsHandlerOptions,
   DurableOnEvent,

@@ -10,6 +10,7 @@ import type { HandlerHost, HandlerKind } from './handler-host.js';
 
 /** By decorator. A declaration holds no code, because it may come from the other build of this package. */
 const KINDS: Readonly<Record<string, () => Promise<HandlerKind>>> = {
+  '@DurableCron': () => import('./cron/cron-handlers.js'),
   '@DurableOnEvent': () => import('./events/emitter.bridge.js'),
   '@DurableEventsHandler': () => import('./events/cqrs.bridge.js'),
 };

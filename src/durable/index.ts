@@ -1,3 +1,4 @@
+export { DurableCron, type DurableCronOptions } from './cron/durable-cron.decorator.js';
 /** @internal */
 export { DurableHandlers } from './durable-handlers.js';
 export {

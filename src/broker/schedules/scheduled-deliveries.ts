@@ -25,16 +25,27 @@ interface Due {
   readonly atMs: number;
 }
 
+interface Start {
+  readonly startedAt: number;
+  readonly monotonicMs: number;
+}
+
 /** Records how the deliveries of scheduled messages end, and keeps the runs of a cron method from piling up. */
 export class ScheduledDeliveries implements DeliveryInterceptor {
   /** The names of the schedules of this process's cron methods, by the name of the method's listener. */
   readonly methods: Map<string, readonly string[]> = new Map();
+  private readonly methodStarts = new Map<string, Start>();
 
   constructor(
     private readonly findSchedule: (name: string) => Schedule | undefined,
     private readonly lastRuns: LastRuns,
     private readonly clock: Clock,
   ) {}
+
+  /** A delivery may first wait for the startup hooks or for a slot. The run stands for the times during that wait too. */
+  noteStart(listener: string): void {
+    this.methodStarts.set(listener, this.startNow());
+  }
 
   applies({ headers, body }: ConsumerRequest): boolean {
     if (headers['mmmq-count'] !== undefined) return body.includes(`"${ID_PREFIX}`);
@@ -48,11 +59,13 @@ export class ScheduledDeliveries implements DeliveryInterceptor {
     const isMethod = request.host === LOCAL_TARGET && this.methods.has(dispatcher);
     if (isMethod && !isFromOperator(request) && this.isCovered(messages[0], dispatcher)) return MERGED;
 
-    const [startedAt, startMs] = [clock.now(), clock.monotonicMs()];
+    const sent = this.startNow();
     const reply = await send();
     // A run that a shutdown has cut off has no outcome, and runs again.
     if (reply.kind === 'failure' && isBrokersOwn(reply.reason)) return reply;
-    const durationMs = Math.round(clock.monotonicMs() - startMs);
+    const called = this.methodStarts.get(dispatcher) ?? sent;
+    const { startedAt, monotonicMs } = called.monotonicMs >= sent.monotonicMs ? called : sent;
+    const durationMs = Math.round(clock.monotonicMs() - monotonicMs);
     const writes = verdictsIn(reply, request, clock.now()).flatMap((verdict, index) => {
       const due = messages[index];
       return due === undefined ? [] : this.record(due, { dispatcher, startedAt, durationMs, error: errorIn(verdict) });
@@ -67,6 +80,10 @@ export class ScheduledDeliveries implements DeliveryInterceptor {
     const due = isUnanswered === true ? this.dueOf(topic, readStored(message)?.id) : undefined;
     if (due === undefined || this.lastRuns.get(due.name, dispatcher)?.id === due.id) return;
     void this.record(due, { dispatcher, startedAt: this.clock.now(), error: reason });
+  }
+
+  private startNow(): Start {
+    return { startedAt: this.clock.now(), monotonicMs: this.clock.monotonicMs() };
   }
 
   /** A run stands for every time that was due before it started. Only its own retries follow it. */

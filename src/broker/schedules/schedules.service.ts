@@ -87,6 +87,11 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     return true;
   }
 
+  /** Call it right before a cron method is called. */
+  noteMethodStart(listener: string): void {
+    this.deliveries.noteStart(listener);
+  }
+
   /** The earliest due time of any schedule. Undefined if there is none. */
   get nextDueAt(): number | undefined {
     const earliest = this.all().reduce((min, { nextAt }) => Math.min(min, nextAt ?? Infinity), Infinity);
