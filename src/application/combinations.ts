@@ -2,7 +2,7 @@ import type { InjectionToken } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
 import { BrokerModule } from '../broker/broker.module.js';
 import { OperationsModule } from '../broker/operations/operations.module.js';
-import { modulesWith, type NestProvider, providersOf } from '../common/lifecycle/index.js';
+import { dependenciesOf, modulesWith, type NestProvider, providersOf } from '../common/lifecycle/index.js';
 import { settingsError } from '../core/index.js';
 import { LocalModule } from '../local/index.js';
 import { Producer } from '../producer/index.js';
@@ -24,7 +24,6 @@ export function assertCombinationWorks(modules: ModulesContainer): void {
 
 function combinationProblem(modules: ModulesContainer): string | undefined {
   const count = (token: InjectionToken): number => modulesWith(modules, token).length;
-  if (count(MMMQ_SETTINGS) === 0) return undefined;
   if (count(MMMQ_SETTINGS) > 1)
     return 'MmmqModule is imported twice; keep one forRoot in the root module, whose providers are global';
   if (count(LocalModule) > 1)
@@ -55,42 +54,32 @@ function combinationProblem(modules: ModulesContainer): string | undefined {
 
 /** Nest would wait forever, or name a cycle of this package's providers. */
 function circularFactoryProblem(modules: ModulesContainer): string | undefined {
-  const [settings] = modulesWith(modules, MMMQ_SETTINGS);
-  const byToken = new Map<unknown, NestProvider[]>();
-  for (const each of providersOf(modules)) byToken.set(each.token, [...(byToken.get(each.token) ?? []), each]);
-  const hasJobs = byToken.has(MMMQ_CONNECTION);
+  const hasJobs = modulesWith(modules, MMMQ_CONNECTION).length > 0;
   const needsSettings = (token: unknown): boolean => {
-    if (token === Producer) return byToken.get(Producer)?.length === 1;
+    if (token === Producer) return modulesWith(modules, Producer).length === 1;
     return hasJobs && typeof token === 'string' && (token === MMMQ_CONNECTION || BULL_QUEUE.test(token));
   };
-  for (const injected of dependenciesOf(settings?.providers.get(MMMQ_SETTINGS))) {
-    const reached = new Set([injected]);
-    for (const token of reached) {
-      if (needsSettings(token))
-        return (
-          `the factory of MmmqModule.forRootAsync injects ${nameOf(injected)}, which needs ${nameOf(token)}, and ` +
-          'that exists only after the factory; remove it from inject. To report errors to it, pass its class as onError'
-        );
-      // Which of several providers Nest would choose depends on the imports.
-      const [provider, other] = byToken.get(token) ?? [];
-      if (other === undefined) for (const next of dependenciesOf(provider)) reached.add(next);
-    }
-  }
+  for (const [token, injected] of neededBySettings(modules))
+    if (needsSettings(token))
+      return (
+        `the factory of MmmqModule.forRootAsync injects ${nameOf(injected)}, which needs ${nameOf(token)}, and ` +
+        'that exists only after the factory; remove it from inject. To report errors to it, pass its class as onError'
+      );
   return undefined;
 }
 
-/** The tokens that a factory or a constructor gets. A forward reference stays an object, which no provider has. */
-function dependenciesOf(provider: NestProvider | undefined): unknown[] {
-  if (Array.isArray(provider?.inject))
-    return provider.inject.map((each) => (each as { token?: unknown }).token ?? each);
-  if (typeof provider?.metatype !== 'function') return [];
-  const tokens = [...((Reflect.getMetadata('design:paramtypes', provider.metatype) ?? []) as unknown[])];
-  const named = (Reflect.getMetadata('self:paramtypes', provider.metatype) ?? []) as {
-    index: number;
-    param: unknown;
-  }[];
-  for (const { index, param } of named) tokens[index] = param;
-  return tokens;
+/** Each token that the factory of the options waits for, with the entry of its `inject` that leads there. */
+export function neededBySettings(modules: ModulesContainer): ReadonlyMap<unknown, unknown> {
+  const byToken = new Map<unknown, NestProvider[]>();
+  for (const each of providersOf(modules)) byToken.set(each.token, [...(byToken.get(each.token) ?? []), each]);
+  const needed = new Map(dependenciesOf(byToken.get(MMMQ_SETTINGS)?.[0]).map((token) => [token, token]));
+  for (const [token, injected] of needed) {
+    // Which of several providers Nest would choose depends on the imports.
+    const [provider, other] = byToken.get(token) ?? [];
+    if (other === undefined)
+      for (const next of dependenciesOf(provider)) needed.set(next, needed.get(next) ?? injected);
+  }
+  return needed;
 }
 
 function nameOf(token: unknown): string {

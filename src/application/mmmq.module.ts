@@ -2,7 +2,7 @@ import { type DynamicModule, type FactoryProvider, Inject, Module, Optional } fr
 import { ModuleRef, ModulesContainer } from '@nestjs/core';
 import { operationsOf, operationsSettingsOf } from '../broker/operations/operations.module.js';
 import { OPERATIONS_SETTINGS } from '../broker/settings/index.js';
-import { BeforeInstances } from '../common/lifecycle/index.js';
+import { importCheck } from '../common/injection/index.js';
 import {
   distinctModule,
   importedWithoutOptions,
@@ -18,7 +18,7 @@ import { errorProviders, ErrorReporter } from './error-reporter.js';
 import { jobsOn } from './jobs.module.js';
 import type { ConsoleOptions, MmmqModuleAsyncOptions, MmmqOptions } from './mmmq.options.js';
 import { assertShape, MMMQ_SETTINGS, type MmmqSettings, mmmqSettings } from './mmmq.settings.js';
-import { prepareProcessors } from './processors.js';
+import { holdInlineProcessors, prepareProcessors } from './processors.js';
 import { inside, inUserSpelling } from './user-spelling.js';
 
 const CONSOLE_PATH = '/mmmq';
@@ -30,7 +30,6 @@ class MmmqSettingsModule {}
  * Events, jobs and the console of one application, on one store. Import it once, in the root module. It provides a
  * global `Producer`, delivers to every `@MessageListener`, and with `jobs` replaces `BullModule.forRoot`.
  */
-@BeforeInstances(assertCombinationWorks)
 @Module({})
 export class MmmqModule {
   /**
@@ -99,14 +98,25 @@ const processors: FactoryProvider<() => Promise<void>> = {
 /** @param early the options that decide which modules and routes there are */
 function mmmqOf(
   provider: FactoryProvider<MmmqSettings>,
-  { events: { path, decorators } = {}, jobs, console }: MmmqOptions,
+  { events: { path, decorators } = {}, jobs, console, work }: MmmqOptions,
   origin: string,
   imports: MmmqModuleAsyncOptions['imports'] = [],
 ): DynamicModule {
+  const check = importCheck((modules) => {
+    assertCombinationWorks(modules);
+    const isAsync = provider.inject !== undefined;
+    if (work === false || isAsync) holdInlineProcessors(modules);
+  });
+  // Everything else waits for the settings, so nothing opens in an application that fails the check.
+  const checked: FactoryProvider<MmmqSettings> = {
+    provide: MMMQ_SETTINGS,
+    inject: [check.provide, ...(provider.inject ?? [])],
+    useFactory: (_checked, ...dependencies) => provider.useFactory(...dependencies),
+  };
   const settings = distinctModule({
     module: MmmqSettingsModule,
     imports,
-    providers: [provider, ...errorProviders, durableHandlers],
+    providers: [check, checked, ...errorProviders, durableHandlers],
     exports: [MMMQ_SETTINGS, ErrorReporter, DurableHandlers],
   });
   const events = { path, decorators, imports: [settings] };

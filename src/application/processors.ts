@@ -1,27 +1,27 @@
 import { Logger } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
-import { providersOf, registeredQueues } from '../common/lifecycle/index.js';
+import { injected, moduleRefOf } from '../common/injection/index.js';
+import {
+  explorersOf,
+  modulesWith,
+  omitInlineProcessors,
+  processorNames,
+  registeredQueues,
+  startNoWorker,
+} from '../common/lifecycle/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
-import type { MmmqSettings } from './mmmq.settings.js';
-
-/** The parts of `@nestjs/bullmq` used here. They are the same in versions 10 to 12. */
-const PROCESSOR_METADATA = 'bullmq:processor_metadata';
-const WORKER_OPTIONS_INDEX = 5;
-interface Explorer {
-  handleProcessor(...parameters: unknown[]): void;
-}
+import { neededBySettings } from './combinations.js';
+import { MMMQ_SETTINGS, type MmmqSettings } from './mmmq.settings.js';
 
 const logger = new SafeLogger(new Logger('MmmqModule'));
 
 /** Call it after all providers exist, and before `@nestjs/bullmq` creates the workers in `onModuleInit`. */
 export function prepareProcessors(modules: ModulesContainer, { jobs, local }: MmmqSettings): void {
-  const providers = providersOf(modules);
-  const explorers = providers.filter(({ name }) => name === 'BullExplorer').map(({ instance }) => instance as Explorer);
+  const explorers = explorersOf(modules);
+  // The module's own connection holds back its workers. This does it on any other, such as Redis.
   if (!local.listen) for (const explorer of explorers) startNoWorker(explorer);
 
-  const processors = providers.flatMap(({ metatype }) =>
-    typeof metatype === 'function' && Reflect.hasMetadata(PROCESSOR_METADATA, metatype) ? [metatype.name] : [],
-  );
+  const processors = processorNames(modules);
   if (processors.length > 0 && explorers.length === 0)
     logger.warn(
       `no job reaches ${processors.join(', ')}, because no queue is registered; import ` +
@@ -36,13 +36,12 @@ export function prepareProcessors(modules: ModulesContainer, { jobs, local }: Mm
     );
 }
 
-/** The module's own connection holds back its workers. This does it for a processor on another one, such as Redis. */
-function startNoWorker(explorer: Explorer): void {
-  const handleProcessor = explorer.handleProcessor.bind(explorer);
-  explorer.handleProcessor = (...parameters) => {
-    parameters[WORKER_OPTIONS_INDEX] = { ...(parameters[WORKER_OPTIONS_INDEX] as object), autorun: false };
-    handleProcessor(...parameters);
-    const [processor] = parameters as [{ readonly worker: { run(): Promise<void> } }];
-    processor.worker.run = async () => undefined;
-  };
+/** The workers of a queue's option `processors` start with the queue. So call this before the providers exist. */
+export function holdInlineProcessors(modules: ModulesContainer): void {
+  const [settings] = modulesWith(modules, MMMQ_SETTINGS);
+  omitInlineProcessors(modules, async (queueToken) => {
+    if (settings === undefined || neededBySettings(modules).has(queueToken)) return false;
+    const { local } = await injected<MmmqSettings>(moduleRefOf(settings), MMMQ_SETTINGS);
+    return !local.listen;
+  });
 }

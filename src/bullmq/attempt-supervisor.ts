@@ -3,7 +3,7 @@ import * as bullmq from 'bullmq';
 import type { Job } from 'bullmq';
 import { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 import type { WorkerSupervision } from './added-options.js';
-import { noProcessorMethod } from './errors.js';
+import { internalsOf, type Process, type WorkerInternals } from './worker-internals.js';
 
 /** Node runs a longer timer immediately. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
@@ -14,21 +14,6 @@ const SANDBOX_GRACE_MS = { min: 1_000, max: 5_000 };
 
 /** The options that mmmq adds to BullMQ's worker. */
 export interface SupervisionOptions extends WorkerSupervision<Job> {}
-
-type Process = (job: Job, token: string, signal?: AbortSignal) => Promise<unknown>;
-
-/** The processes or threads of a sandboxed processor. */
-interface SandboxPool {
-  retain(file: string): Promise<object>;
-  kill(sandbox: object, signal: 'SIGKILL'): Promise<void>;
-}
-
-/** BullMQ's worker, with the protected members through which it calls its processor. */
-interface SupervisedWorker {
-  callProcessJob: Process;
-  readonly childPool?: SandboxPool;
-  once(event: 'closing' | 'closed', listener: () => void): unknown;
-}
 
 interface RunningAttempt {
   readonly job: Job;
@@ -48,7 +33,7 @@ interface RunningAttempt {
  * @internal
  */
 export class AttemptSupervisor {
-  readonly #worker: SupervisedWorker;
+  readonly #worker: WorkerInternals;
   readonly #process: Process;
   readonly #jobTimeoutMs: SupervisionOptions['jobTimeoutMs'];
   readonly #shutdownTimeoutMs: number | undefined;
@@ -75,8 +60,7 @@ export class AttemptSupervisor {
 
   /** @param feature what needs this, for the error */
   constructor(given: unknown, feature: string, { jobTimeoutMs, shutdownTimeoutMs }: SupervisionOptions = {}) {
-    const worker = given as SupervisedWorker | undefined;
-    if (typeof worker?.callProcessJob !== 'function') throw noProcessorMethod(feature);
+    const worker = internalsOf(given, feature);
     this.#worker = worker;
     this.#jobTimeoutMs = jobTimeoutMs;
     this.#shutdownTimeoutMs = shutdownTimeoutMs;

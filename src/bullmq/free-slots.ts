@@ -1,14 +1,7 @@
-import type { Worker } from 'bullmq';
+import type { WorkerInternals } from './worker-internals.js';
 
 /** A take that finds no job costs a little too, so a large worker fills its slots in several steps. */
 const MAX_EXTRA_TAKES = 15;
-
-/** BullMQ's worker, with the members that its main loop uses. Early versions of BullMQ 6 hide the loop's queue. */
-type LoopingWorker = Pick<Worker, 'id' | 'concurrency' | 'closing' | 'isPaused'> & {
-  /** One entry for each slot that runs a job or asks for one. The loop starts each job that an entry resolves with. */
-  readonly mainLoopQueue?: { numTotal(): number; add(job: Promise<unknown>): void } | null;
-  moveToActive(token: string, name: string | undefined): Promise<unknown>;
-};
 
 /**
  * A worker asks for one job at a time, which on PostgreSQL costs a step each. This class asks for its other free slots
@@ -18,11 +11,11 @@ type LoopingWorker = Pick<Worker, 'id' | 'concurrency' | 'closing' | 'isPaused'>
 export class FreeSlots {
   /** Set while the backend is called for a take of this class. */
   isFilling = false;
-  readonly #worker: LoopingWorker;
+  readonly #worker: WorkerInternals;
   #takeCount = 0;
 
   constructor(worker: unknown) {
-    this.#worker = worker as LoopingWorker;
+    this.#worker = worker as WorkerInternals;
   }
 
   /**

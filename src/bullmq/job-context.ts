@@ -1,19 +1,13 @@
-import type { FlowJob, Job } from 'bullmq';
+import type { FlowJob } from 'bullmq';
 import { inBackground } from '../common/async/index.js';
 import { type ContextOptions, type ContextValues, runInContext } from '../core/index.js';
-import { noProcessorMethod } from './errors.js';
+import { internalsOf } from './worker-internals.js';
 
 /** Stored jobs have the values in this option, so its name must not change. */
 const OPTION = 'mmmqContext';
 
 /** An entry of `addBulk`, or a node of a flow. */
 type JobEntry = Pick<FlowJob, 'opts' | 'children'>;
-
-/** BullMQ's worker, with the protected members through which it calls its processor. */
-interface ProcessingWorker {
-  callProcessJob(job: Job, token: string, signal?: AbortSignal): Promise<unknown>;
-  readonly childPool?: unknown;
-}
 
 /** The context options of each worker that restores a context. Both builds share them through the worker. */
 const WORKER_CONTEXT: unique symbol = Symbol.for('mmmq.worker-context');
@@ -34,8 +28,7 @@ export function entryWithContext(entry: JobEntry, values: ContextValues | undefi
  * @throws {MmmqError} if that cannot work on this worker
  */
 export function restoreContextIn(given: unknown, context: ContextOptions): void {
-  const worker = given as ProcessingWorker | undefined;
-  if (typeof worker?.callProcessJob !== 'function') throw noProcessorMethod('the option context');
+  const worker = internalsOf(given, 'the option context');
   const process = worker.callProcessJob.bind(worker);
   Object.assign(worker, { [WORKER_CONTEXT]: context });
   worker.callProcessJob = (job, token, signal) => {

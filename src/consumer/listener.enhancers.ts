@@ -1,5 +1,5 @@
-import { EXCEPTION_FILTERS_METADATA } from '@nestjs/common/constants.js';
 import { ENHANCER_KEYS } from '../common/http/index.js';
+import { EXCEPTION_FILTERS_METADATA } from '../common/lifecycle/index.js';
 import { settingsError } from '../core/index.js';
 import type { ListenerMethod } from './listener.js';
 

@@ -1,13 +1,6 @@
 import { Inject, Injectable, Logger } from '@nestjs/common';
-import {
-  ApplicationConfig,
-  type ContextId,
-  ContextIdFactory,
-  ExternalContextCreator,
-  ModulesContainer,
-  type NestContainer,
-} from '@nestjs/core';
-import { REQUEST_CONTEXT_ID } from '@nestjs/core/router/request/request-constants.js';
+import { ApplicationConfig, type ContextId, ContextIdFactory, ModulesContainer } from '@nestjs/core';
+import { contextCreatorFor, REQUEST_CONTEXT_ID } from '../common/lifecycle/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { errorMessage } from '../core/index.js';
 import { CONSUMER_SETTINGS, type ConsumerSettings } from './consumer.options.js';
@@ -73,7 +66,10 @@ export class ListenerPipeline {
     const { wrapper, prototype, method, handler } = listener;
     Reflect.defineMetadata(PARAMETERS, CONTENT_PARAMETER, prototype.constructor, method);
     // A creator caches the parameters of a method, and the filter stage has none.
-    const [creator, filterCreator] = [this.creatorFor(wrapper), this.creatorFor(wrapper)];
+    const [creator, filterCreator] = [
+      contextCreatorFor(wrapper.host?.token ?? '', this.modules, this.globals),
+      contextCreatorFor(wrapper.host?.token ?? '', this.modules, this.globals),
+    ];
     const isFiltered = hasFilters(listener) || this.settings.globalEnhancers;
     return async (instance, content, context, contextId) => {
       const call = standIn(handler, method, (piped) => invoke(instance, method, [piped, context]));
@@ -122,15 +118,6 @@ export class ListenerPipeline {
       `an exception filter of ${name} failed (${errorMessage(readable(thrown))}), so the listener's own error ` +
         "counts; a filter for HTTP should rethrow the error if host.getType() is 'mmmq'",
     );
-  }
-
-  /** The injectable creator always applies global enhancers, so this one gets its own view of the container. */
-  private creatorFor({ host }: Wrapper): ExternalContextCreator {
-    const container = { applicationConfig: this.globals, getModules: () => this.modules };
-    const creator = ExternalContextCreator.fromContainer(container as unknown as NestContainer);
-    // Nest searches only providers for the module, and would skip the enhancers of a controller.
-    creator.getContextModuleKey = () => host?.token ?? '';
-    return creator;
   }
 
   private scopedGlobals(): Wrapper[] {

@@ -15,7 +15,8 @@ import {
 import type { ModulesContainer } from '@nestjs/core';
 import { systemClock } from '../common/async/index.js';
 import { decoratorsOf, mountedController, type RouteDecoratorOptions } from '../common/http/index.js';
-import { BeforeInstances, inLifecycle, Layer, modulesWith } from '../common/lifecycle/index.js';
+import { afterImportCheck } from '../common/injection/index.js';
+import { inLifecycle, Layer, modulesWith } from '../common/lifecycle/index.js';
 import { ASYNC_OPTION_NAMES, importedWithoutOptions, isObject, OptionRules } from '../common/options/index.js';
 import { ContractCatalogue, EventEncoder } from '../contracts/index.js';
 import { settingsError } from '../core/index.js';
@@ -43,7 +44,6 @@ const RUNTIME = Symbol('mmmq outbox runtime');
  * Provides `Outbox` and `BestEffortPublisher` globally. Import it once in the root module, next to
  * `ContractsModule.forRoot`, whose contracts it publishes.
  */
-@BeforeInstances(assertHasContracts)
 @Module({ providers: [inLifecycle(Layer.PUBLISHERS, [OutboxModule], ['onApplicationShutdown'])] })
 export class OutboxModule
   extends ConfigurableModuleClass
@@ -95,7 +95,7 @@ export class OutboxModule
 }
 
 function assertHasContracts(modules: ModulesContainer): void {
-  if (modulesWith(modules, RUNTIME).length === 0 || modulesWith(modules, ContractCatalogue).length > 0) return;
+  if (modulesWith(modules, ContractCatalogue).length > 0) return;
   throw settingsError(
     'OutboxModule publishes the contracts of ContractsModule; import ContractsModule.forRoot({ bindings: […] }) too',
   );
@@ -136,7 +136,7 @@ function withOutbox(
     ...definition,
     global: true,
     controllers: isMounted ? [mountedController(OperationsController, { decorators })] : [],
-    providers: [...providers, runtime, ...runtimeProviders],
+    providers: [...providers, ...afterImportCheck(assertHasContracts, [runtime]), ...runtimeProviders],
     exports: [Outbox, BestEffortPublisher, OUTBOX_READINESS],
   };
 }

@@ -10,7 +10,8 @@ import {
   type Type,
 } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
-import { BeforeInstances, inLifecycle, Layer, modulesWith } from '../../common/lifecycle/index.js';
+import { importCheck } from '../../common/injection/index.js';
+import { inLifecycle, Layer, modulesWith } from '../../common/lifecycle/index.js';
 import { distinctModule } from '../../common/options/index.js';
 import type { ConsumerClient } from '../../core/index.js';
 import { dispatcherSettings, type DispatcherDefinition } from '../settings/index.js';
@@ -51,8 +52,7 @@ const CONSUMER_CLIENT = Symbol('mmmq.dispatcher.consumer-client');
  * Declares dispatchers in an application that imports `BrokerModule`. It can be imported several times with different
  * dispatcher names.
  */
-@BeforeInstances(warnIfWithoutBroker)
-@Module({})
+@Module({ providers: [importCheck(warnIfWithoutBroker)] })
 export class DispatcherModule implements OnApplicationShutdown {
   constructor(@Optional() @Inject(CONSUMER_CLIENT) private readonly client: ConsumerClient | undefined) {}
 

@@ -1,14 +1,16 @@
-import { BeforeInstances, modulesWith } from '../../common/lifecycle/index.js';
+import type { Provider } from '@nestjs/common';
+import { afterImportCheck } from '../../common/injection/index.js';
+import { modulesWith } from '../../common/lifecycle/index.js';
 import { settingsError } from '../../core/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
 
-/** Fails startup with the remedy if the application has no broker for the decorated module. */
-export function NeedsBroker(name: string): ClassDecorator {
-  return BeforeInstances((modules) => {
+/** Fails startup with the remedy if the application has no broker for these providers of the named module. */
+export function needingBroker(name: string, providers: readonly Provider[]): Provider[] {
+  return afterImportCheck((modules) => {
     if (modulesWith(modules, TopicQueueService).length > 0) return;
     throw settingsError(
       `${name} reports on a store, and this application has none; import MmmqModule.forRoot({ store }), or ` +
         'LocalModule or BrokerModule, in the root module',
     );
-  });
+  }, providers);
 }

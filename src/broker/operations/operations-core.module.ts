@@ -23,6 +23,7 @@ import { ConsoleController } from './console/index.js';
 import { DocsController } from './docs/index.js';
 import { HistoryService } from './history/index.js';
 import { MetricsExporter, ScrapeController } from './metrics/index.js';
+import { needingBroker } from './needs-broker.js';
 import { JobsElsewhere, QueueAttentionService, QueueJobsService, QueuesService } from './queues/index.js';
 
 /** Controllers that serve the broker's data. */
@@ -93,20 +94,21 @@ export class OperationsCoreModule {
       module: OperationsCoreModule,
       global: true,
       imports: [...(imports ?? [])],
-      providers: unmocked([
+      providers: [
         settings,
         ...authProviders,
-        AdminServices,
-        HistoryService,
+        ...needingBroker('OperationsModule', [
+          AdminServices,
+          HistoryService,
+          QueuesService,
+          QueueJobsService,
+          QueueAttentionService,
+          JobsElsewhere,
+          MetricsExporter,
+          ...unmocked([endpoint, linkSharing]),
+        ]),
         inLifecycle(Layer.BROKER, [HistoryService], ['onModuleDestroy']),
-        QueuesService,
-        QueueJobsService,
-        QueueAttentionService,
-        JobsElsewhere,
-        MetricsExporter,
-        endpoint,
-        linkSharing,
-      ]),
+      ],
       exports: [OPERATIONS_SETTINGS, Authenticator, ...CONTROLLER_DEPENDENCIES],
     };
   }

@@ -20,7 +20,6 @@ import {
   type OperationsSettings,
   operationsSettings,
 } from '../settings/index.js';
-import { NeedsBroker } from './needs-broker.js';
 import type { OperationsRoutes } from './operations-routes.js';
 
 const SET_AUTH = 'set auth (create a token with "npx mmmq token create --name operator --scope admin") or guards';
@@ -55,7 +54,6 @@ export interface OperationsModuleAsyncOptions
  * Serves the admin API, the metrics and the console in an application that imports `BrokerModule`. It needs `auth`,
  * `guards` or, in development, `devSignIn`. With `auth`, publishing over HTTP needs a token too.
  */
-@NeedsBroker('OperationsModule')
 @Module({})
 export class OperationsModule implements OnModuleInit {
   /**

@@ -1,12 +1,12 @@
 import { type CanActivate, Controller, type Type, UseGuards, VERSION_NEUTRAL } from '@nestjs/common';
+import { MetadataScanner } from '@nestjs/core';
 import {
   EXCEPTION_FILTERS_METADATA,
   GUARDS_METADATA,
   INTERCEPTORS_METADATA,
   PATH_METADATA,
   PIPES_METADATA,
-} from '@nestjs/common/constants.js';
-import { MetadataScanner } from '@nestjs/core';
+} from '../lifecycle/index.js';
 import { OptionRules } from '../options/index.js';
 
 /** What every module with routes accepts. */

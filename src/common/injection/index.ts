@@ -1,2 +1,3 @@
+export { afterImportCheck, importCheck } from './import-check.js';
 export { injected, moduleRefOf } from './injected.js';
 export { unmocked } from './unmocked.js';

@@ -7,8 +7,8 @@ import {
   type Provider,
   type Type,
 } from '@nestjs/common';
-import { OPTIONAL_DEPS_METADATA, SELF_DECLARED_DEPS_METADATA } from '@nestjs/common/constants.js';
 import { ModuleRef } from '@nestjs/core';
+import { OPTIONAL_DEPS_METADATA, SELF_DECLARED_DEPS_METADATA } from '../lifecycle/index.js';
 
 /**
  * Keeps a test's `useMocker` from filling the optional dependencies of these providers, which would take the mock for a

@@ -1,6 +1,24 @@
 /* What mmmq uses of Nest beyond its public interface. It is the same in versions 10 to 12. */
-import { type ModulesContainer, NestApplicationContext } from '@nestjs/core';
+import { ValidationPipe } from '@nestjs/common';
+import {
+  type ApplicationConfig,
+  ExternalContextCreator,
+  type ModulesContainer,
+  NestApplicationContext,
+  type NestContainer,
+} from '@nestjs/core';
 import { settingsError } from '../../core/index.js';
+
+export {
+  EXCEPTION_FILTERS_METADATA,
+  GUARDS_METADATA,
+  INTERCEPTORS_METADATA,
+  OPTIONAL_DEPS_METADATA,
+  PATH_METADATA,
+  PIPES_METADATA,
+  SELF_DECLARED_DEPS_METADATA,
+} from '@nestjs/common/constants.js';
+export { REQUEST_CONTEXT_ID } from '@nestjs/core/router/request/request-constants.js';
 
 /** Every kind of application calls its hooks through these methods. Before Nest 12, a signal bypasses `close`. */
 const HOOK_CALLERS = {
@@ -40,3 +58,41 @@ export function wrapHookCallers(
     };
   }
 }
+
+/** The tokens that a factory or a constructor gets. A forward reference stays an object, which no provider has. */
+export function dependenciesOf(
+  provider: { readonly inject?: unknown; readonly metatype: unknown } | undefined,
+): unknown[] {
+  if (Array.isArray(provider?.inject))
+    return provider.inject.map((each) => (each as { token?: unknown }).token ?? each);
+  if (typeof provider?.metatype !== 'function') return [];
+  const tokens = [...((Reflect.getMetadata('design:paramtypes', provider.metatype) ?? []) as unknown[])];
+  const named = (Reflect.getMetadata('self:paramtypes', provider.metatype) ?? []) as {
+    index: number;
+    param: unknown;
+  }[];
+  for (const { index, param } of named) tokens[index] = param;
+  return tokens;
+}
+
+/** The injectable creator always applies global enhancers, so this one gets its own view of the container. */
+export function contextCreatorFor(
+  moduleKey: string,
+  modules: ModulesContainer,
+  applicationConfig: ApplicationConfig | undefined,
+): ExternalContextCreator {
+  const container = { applicationConfig, getModules: () => modules };
+  const creator = ExternalContextCreator.fromContainer(container as unknown as NestContainer);
+  // Nest searches only providers for the module, and would skip the enhancers of a controller.
+  creator.getContextModuleKey = () => moduleKey;
+  return creator;
+}
+
+/**
+ * Protected methods of `ValidationPipe`, which return a promise in Nest 12 and the package itself before. Constructing
+ * a pipe would replace the packages that all of the application's pipes use.
+ */
+export const validationLoaders = ValidationPipe.prototype as unknown as {
+  loadTransformer<Package>(): Promise<Package>;
+  loadValidator<Package>(): Promise<Package>;
+};

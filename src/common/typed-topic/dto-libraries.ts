@@ -1,6 +1,7 @@
-import { type Type, ValidationPipe } from '@nestjs/common';
+import type { Type } from '@nestjs/common';
 import type { plainToInstance } from 'class-transformer';
 import type { getMetadataStorage, validate } from 'class-validator';
+import { validationLoaders } from '../lifecycle/index.js';
 import { installedRequire } from '../packaging/index.js';
 
 export interface DtoLibraries {
@@ -22,12 +23,6 @@ interface Transformer {
   readonly plainToClass?: typeof plainToInstance;
 }
 
-/** Protected methods of `ValidationPipe`. They return a promise in Nest 12 and the package itself before. */
-interface NestLoaders {
-  loadTransformer(): Promise<Transformer>;
-  loadValidator(): Promise<Validator>;
-}
-
 let loading: Promise<DtoLibraries> | undefined;
 
 /**
@@ -40,10 +35,10 @@ export function dtoLibraries(): Promise<DtoLibraries> {
 }
 
 async function load(): Promise<DtoLibraries> {
-  // Constructing a pipe would replace the packages that all of the application's pipes use.
-  const nest = ValidationPipe.prototype as unknown as NestLoaders;
-  const transformer: Transformer = isMissing('class-transformer') ? {} : await nest.loadTransformer();
-  const validator: Validator = await (isMissing('class-validator') ? import('class-validator') : nest.loadValidator());
+  const transformer: Transformer = isMissing('class-transformer') ? {} : await validationLoaders.loadTransformer();
+  const validator: Validator = await (isMissing('class-validator')
+    ? import('class-validator')
+    : validationLoaders.loadValidator<Validator>());
   return {
     toInstance:
       transformer.plainToInstance ?? transformer.plainToClass ?? (await import('class-transformer')).plainToInstance,

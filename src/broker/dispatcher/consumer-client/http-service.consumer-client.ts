@@ -1,10 +1,11 @@
 import type { ClientRequest } from 'node:http';
 import { Readable } from 'node:stream';
 import type { HttpService } from '@nestjs/axios';
-import { Inject, Injectable } from '@nestjs/common';
+import { Dependencies, Injectable } from '@nestjs/common';
+import { ModuleRef } from '@nestjs/core';
 import type { AxiosInstance, AxiosRequestConfig } from 'axios';
-import { BeforeInstances } from '../../../common/lifecycle/index.js';
-import type { ConsumerClient, ConsumerReply, ConsumerRequest } from '../../../core/index.js';
+import { injected } from '../../../common/injection/index.js';
+import { type ConsumerClient, type ConsumerReply, type ConsumerRequest, settingsError } from '../../../core/index.js';
 import { Attempt, type ResponseHeaders } from './attempt.js';
 import { failureReason, FailureReason } from './failure-reason.js';
 
@@ -17,12 +18,24 @@ import { failureReason, FailureReason } from './failure-reason.js';
  * pass it on unread. Only the final response is size-limited, so endless 1xx responses keep the broker busy until the
  * deadline.
  */
-@BeforeInstances(injectHttpService, 'HttpService')
+// A subclass with its own constructor would inherit an `@Inject`.
+@Dependencies(ModuleRef)
 @Injectable()
 export class HttpServiceConsumerClient implements ConsumerClient {
   private closed = false;
+  private readonly http: Promise<HttpService>;
 
-  constructor(private readonly http: HttpService) {}
+  /** @param http the service, or the module in which to look it up */
+  constructor(http: HttpService | ModuleRef) {
+    this.http = http instanceof ModuleRef ? httpServiceIn(http) : Promise.resolve(http);
+    // Startup and each request report the failure.
+    this.http.catch(() => undefined);
+  }
+
+  /** @internal */
+  async onModuleInit(): Promise<void> {
+    await this.http;
+  }
 
   post(request: ConsumerRequest): Promise<ConsumerReply> {
     if (this.closed || request.signal.aborted)
@@ -31,9 +44,9 @@ export class HttpServiceConsumerClient implements ConsumerClient {
     const attempt = new Attempt(request, (isComplete) => {
       if (!isComplete) controller.abort();
     });
-    exchange(this.http.axiosRef, request, attempt, controller.signal).catch((error: unknown) =>
-      attempt.fail(failureReason(error)),
-    );
+    this.http
+      .then(({ axiosRef }) => exchange(axiosRef, request, attempt, controller.signal))
+      .catch((error: unknown) => attempt.fail(failureReason(error)));
     return attempt.reply;
   }
 
@@ -44,13 +57,12 @@ export class HttpServiceConsumerClient implements ConsumerClient {
   }
 }
 
-/**
- * The root entry point exports the client, and axios would double the time that it takes to load. This also runs in an
- * application that only provides `HttpService`, because `ModuleRef.create` can create a class that is no provider.
- */
-async function injectHttpService(): Promise<void> {
+/** The root entry point exports the client, and axios would double the time that it takes to load. */
+async function httpServiceIn(moduleRef: ModuleRef): Promise<HttpService> {
   const { HttpService: token } = await import('@nestjs/axios');
-  Inject(token)(HttpServiceConsumerClient, undefined, 0);
+  return injected<HttpService>(moduleRef, token).catch((cause: unknown) => {
+    throw settingsError('HttpServiceConsumerClient cannot get HttpService; add HttpModule to imports', { cause });
+  });
 }
 
 async function exchange(

@@ -2,19 +2,17 @@ import { type DynamicModule, Module } from '@nestjs/common';
 import { HealthReporter } from '../../../common/health/index.js';
 import { decoratorsOf, mountedController, type RouteDecoratorOptions } from '../../../common/http/index.js';
 import { distinctModule, OptionRules } from '../../../common/options/index.js';
-import { NeedsBroker } from '../needs-broker.js';
+import { needingBroker } from '../needs-broker.js';
 import { BrokerHealthIndicator } from './broker.health-indicator.js';
 import { HealthController } from './health.controller.js';
 
-const providers = [BrokerHealthIndicator, HealthReporter];
+const providers = [...needingBroker('HealthModule', [BrokerHealthIndicator]), HealthReporter];
 
 /** Nest would add the controller of `forRoot` to that of `HealthModule` itself. */
-@NeedsBroker('HealthModule')
 @Module({ providers })
 class DecoratedHealthModule {}
 
 /** `GET /health/live` and `GET /health/ready`, for an application that imports `BrokerModule`. */
-@NeedsBroker('HealthModule')
 @Module({ controllers: [mountedController(HealthController)], providers })
 export class HealthModule {
   /**
