@@ -4,6 +4,7 @@ import { batch } from './batch.benchmark.js';
 import { delayed } from './delayed.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
 import { diskQueue } from './disk-queue.benchmark.js';
+import { durable } from './durable.benchmark.js';
 import { latency } from './latency.benchmark.js';
 import { monitoring } from './monitoring.benchmark.js';
 import { operations } from './operations.benchmark.js';
@@ -35,6 +36,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   monitoring,
   delayed,
   retries,
+  durable,
   start,
   soak,
 ];

@@ -9,7 +9,7 @@ import { temporaryDirectories } from '../support/temporary-directory.js';
 const BENCH = join(import.meta.dirname, '../../bench/dist/main.js');
 const BENCHMARKS = ['latency', 'publish', 'batch', 'delivery', 'backlog', 'stored', 'topics', 'disk-queue', 'outbox'];
 /** Not part of the run of all others, because their processes would add half a minute. */
-const OPERATIONS = ['operations', 'monitoring', 'delayed', 'retries', 'start', 'soak'];
+const OPERATIONS = ['operations', 'monitoring', 'delayed', 'retries', 'durable', 'start', 'soak'];
 const TIMEOUT_MS = 300_000;
 
 interface Results {
@@ -106,6 +106,16 @@ describe('the benchmarks with --tiny', () => {
       expect(stdout).toMatch(/CPU time \/ LocalModule +\d.* ≤ 1\.15 /);
       expect(stdout).toMatch(/extra resident MB +\d.* ≤ 20 /);
       expect(await readdir(dir)).toEqual([]);
+    },
+    TIMEOUT_MS,
+  );
+
+  it(
+    'runs durable, which waits until each event is handled',
+    async () => {
+      const { stdout } = await run(process.execPath, [BENCH, 'durable', '--tiny', '--dir', await newDirectory()]);
+
+      expect(stdout.match(/per second \/ produce and a listener +\d.* ≥ 0\.8 /g)).toHaveLength(2);
     },
     TIMEOUT_MS,
   );
