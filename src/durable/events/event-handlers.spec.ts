@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
-import { Controller, Inject, Injectable, Scope, UseGuards } from '@nestjs/common';
+import { Controller, Global, Inject, Injectable, Module, Scope, UseGuards } from '@nestjs/common';
 import { REQUEST } from '@nestjs/core';
 import { CqrsModule, EventBus, EventsHandler } from '@nestjs/cqrs';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
@@ -14,6 +14,7 @@ import {
   MmmqModule,
   type MmmqOptions,
   Producer,
+  TopicQueueService,
 } from '../../index.js';
 import { untilDelivered, withMemoryStorage } from '../../testing/index.js';
 
@@ -121,6 +122,27 @@ describe('@DurableOnEvent', () => {
 
     expect((await delivered()).filter((text) => text !== 'bad')).toEqual(['other', 'same key']);
     expect(calls).toHaveLength(4);
+  });
+
+  it('stores the emits of every startup and shutdown hook', async () => {
+    const hooks = 'onModuleInit onApplicationBootstrap onModuleDestroy beforeApplicationShutdown onApplicationShutdown';
+    const counts: number[] = [];
+    const useFactory = (emitter: EventEmitter2, topics: TopicQueueService) => {
+      const emit = async () => {
+        await emitter.emitAsync('order:hook');
+        counts.push(topics.topicQueues()[0].count);
+      };
+      return Object.fromEntries(hooks.split(' ').map((hook) => [hook, emit]));
+    };
+    const provider = { provide: 'hooks', inject: [EventEmitter2, TopicQueueService], useFactory };
+    @Global()
+    @Module({ providers: [provider] })
+    class FirstModule {}
+    await start([Ledger, provider], {}, { imports: [FirstModule] });
+    await app.close();
+    app = undefined;
+
+    expect(counts).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
   });
 
   it("gives a scoped handler the payload as REQUEST, restores context, and skips a controller's guard", async () => {

@@ -1,7 +1,7 @@
 import { Logger } from '@nestjs/common';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { Reject } from '../../consumer/index.js';
-import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import { callerTransaction, ErrorCode, errorMessage, MmmqError, requireForCommit } from '../../core/index.js';
 import { LOCAL_SETTINGS, type LocalSettings } from '../../local/index.js';
 import { ProduceIndeterminateError, Producer, ProduceRefusedError } from '../../producer/index.js';
 import type { DurableHandler } from '../durable-handler.js';
@@ -33,6 +33,11 @@ export interface Subscription<Declaration> {
 const PAYLOAD_TOO_LARGE = 413;
 /** Limits the memory and the log lines of an application that generates classes. */
 const MAX_WARNINGS = 100;
+const UNTRACKED =
+  'was emitted in a transaction that is not tracked, which can commit without an event that it does not await; wrap ' +
+  'the adapter in trackTransactions, or use withTransaction (docs/start/transactions.md)';
+/** The remedy is the same for all handlers of an application. */
+const WARNED_OF_UNTRACKED = new WeakSet<HandlerHost>();
 
 /** Stores the events of one handler, and calls it with the stored ones. */
 export class HandlerTopic implements PayloadRules {
@@ -72,6 +77,12 @@ export class HandlerTopic implements PayloadRules {
   store(event: string, args: readonly unknown[], declaration: EventDeclaration): Promise<void> {
     const write = this.write(event, args, declaration);
     write.catch((error: Error) => this.report(error));
+    const { currentTransaction } = this.settings.broker;
+    requireForCommit(currentTransaction, write);
+    if (!WARNED_OF_UNTRACKED.has(this.host) && callerTransaction(currentTransaction) === 'untracked') {
+      WARNED_OF_UNTRACKED.add(this.host);
+      this.warn(UNTRACKED, () => `the event ${event}`);
+    }
     return write;
   }
 
