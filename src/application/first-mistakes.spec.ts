@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { afterEach, describe, expect, it } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import type { INestApplicationContext, Type } from '@nestjs/common';
 import { EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { Test } from '@nestjs/testing';
@@ -8,7 +8,10 @@ import { untilDelivered, withMemoryStorage } from '../testing/index.js';
 
 let app: INestApplicationContext;
 
-afterEach(() => app.close());
+afterEach(() => {
+  jest.restoreAllMocks();
+  return app.close();
+});
 
 /** @returns the warnings of the startup */
 async function start(options: MmmqOptions, providers: Type[] = []): Promise<string[]> {
@@ -26,6 +29,18 @@ it.each([undefined, null])('an event with the content %s is told to pass {}', as
   await start({});
   await expect(app.get(Producer).produce('cache.cleared', content)).rejects.toThrow('pass {}');
 });
+
+it.each([
+  ['production', {}, [expect.stringMatching(/^the option store is not set.*data; .*set store to an absolute path/)]],
+  ['production', { store: './data' }, []],
+  ['development', {}, []],
+])(
+  'startup with NODE_ENV=%s and %j warns only of a default store in production',
+  async (NODE_ENV, options, expected) => {
+    jest.replaceProperty(process, 'env', { ...process.env, NODE_ENV });
+    expect(await start(options)).toEqual(expected);
+  },
+);
 
 describe('an event with @OnEvent and @MessageListener', () => {
   function shop(event: string | symbol | string[], pattern: string, broadcast = false): Type {

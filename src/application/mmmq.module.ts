@@ -1,4 +1,4 @@
-import { type DynamicModule, type FactoryProvider, Inject, Module, Optional } from '@nestjs/common';
+import { type DynamicModule, type FactoryProvider, Inject, Logger, Module, Optional } from '@nestjs/common';
 import { ModuleRef, ModulesContainer } from '@nestjs/core';
 import { operationsOf, operationsSettingsOf } from '../broker/operations/operations.module.js';
 import { OPERATIONS_SETTINGS } from '../broker/settings/index.js';
@@ -10,6 +10,7 @@ import {
   providerFromFactory,
   STARTUP_CHECK,
 } from '../common/options/index.js';
+import { SafeLogger } from '../common/telemetry/index.js';
 import { DurableHandlers } from '../durable/index.js';
 import { LOCAL_SETTINGS, localOf, type LocalSettings } from '../local/index.js';
 import { withFactoryOptions } from './async-options.js';
@@ -91,6 +92,7 @@ const processors: FactoryProvider<() => Promise<void>> = {
   inject: [ModulesContainer, MMMQ_SETTINGS, DurableHandlers],
   useFactory: (modules: ModulesContainer, settings: MmmqSettings, durable: DurableHandlers) => () => {
     prepareProcessors(modules, settings);
+    if (settings.storeWarning !== undefined) new SafeLogger(new Logger('MmmqModule')).warn(settings.storeWarning);
     return durable.connect();
   },
 };

@@ -5,7 +5,7 @@ import { type LocalSettings, localSettings } from '../local/index.js';
 import { producerSettings } from '../producer/index.js';
 import { callerOptions } from './caller-options.js';
 import type { ConsoleOptions, EventsOptions, JobsOptions, MmmqOptions } from './mmmq.options.js';
-import { storeOptions } from './store.js';
+import { defaultStoreWarning, storeOptions } from './store.js';
 import { inside, inUserSpelling, type Spelling } from './user-spelling.js';
 
 /** The options of `MmmqModule`, divided among the modules that it composes. */
@@ -18,6 +18,8 @@ export interface MmmqSettings {
   /** `OperationsModule` validates the values. */
   readonly console: ConsoleOptions | undefined;
   readonly onError: MmmqOptions['onError'];
+  /** Logged at startup, because `forRoot` runs before the application has its logger. */
+  readonly storeWarning: string | undefined;
 }
 
 /** Injection token for {@link MmmqSettings}. */
@@ -89,7 +91,14 @@ export function mmmqSettings(options: MmmqOptions, origin: string): MmmqSettings
   inUserSpelling(inside('events.consumer'), origin, () => consumerSettings(events.consumer ?? {}, origin));
   inUserSpelling(inside('events.producer'), origin, () => producerSettings({ ...events.producer, broker: ANY_URL }));
   const delivery = { ...local.delivery, checkpointSyncMs: local.delivery.checkpointSyncMs ?? CHECKPOINT_SYNC_MS };
-  return { origin, local: { ...local, delivery }, jobs, console: options.console || undefined, onError };
+  return {
+    origin,
+    local: { ...local, delivery },
+    jobs,
+    console: options.console || undefined,
+    onError,
+    storeWarning: defaultStoreWarning(options),
+  };
 }
 
 /**

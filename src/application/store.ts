@@ -1,3 +1,4 @@
+import { resolve } from 'node:path';
 import { isObject, type OptionRules } from '../common/options/index.js';
 import { postgresUrlProblem } from '../core/index.js';
 import type { LocalOptions } from '../local/index.js';
@@ -36,6 +37,16 @@ export function storeOptions(options: MmmqOptions, rules: OptionRules): LocalOpt
   if (POSTGRES_URL.test(dir))
     throw rules.invalid('store.dir', undefined, 'is a URL of PostgreSQL; write store: { postgres: { url } }');
   return onDirectory('store.dir', { ...store, dir }, rules);
+}
+
+/** Many deployments run each release in a folder of its own, which then has its own default directory. */
+export function defaultStoreWarning(options: MmmqOptions): string | undefined {
+  if ('store' in options || process.env['NODE_ENV']?.trim().toLowerCase() !== 'production') return undefined;
+  return (
+    `the option store is not set, so events and jobs are kept in ${resolve(DEFAULT_DIRECTORY)}; a release that starts ` +
+    'in another folder will leave the waiting ones behind; set store to an absolute path outside the release, or to a ' +
+    'URL of PostgreSQL'
+  );
 }
 
 function textOf(option: string, value: unknown, rules: OptionRules): string {
