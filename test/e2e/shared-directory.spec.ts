@@ -116,7 +116,7 @@ describe('processes that share a directory', () => {
     const { start, seen, fileOf } = await application();
     const [holdUntil, blocksUntil] = [fileOf('next'), fileOf('go')];
     const owner = await start('owner');
-    await start('worker', { works: true });
+    await start('worker', { listeners: ORDERS, works: true });
     await owner.run('addJob', { text: 'held', holdUntil });
     await owner.run('addJob', { text: 'long', blocksUntil });
     await seen(/worker got job held/);
@@ -128,7 +128,7 @@ describe('processes that share a directory', () => {
     await web.run('addJob', { text: 'meanwhile' });
     expect(await web.run('publish', 'order.a', { text: 'meanwhile' })).toBe(0);
     await writeFile(blocksUntil, '');
-    await seen(/worker got job meanwhile/);
+    await seen(/worker got (job|order.a) meanwhile/, 2);
   });
 
   it("keep a producer's timeouts while the owner is paused, and store a repeated attempt once", async () => {

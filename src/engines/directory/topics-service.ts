@@ -93,7 +93,9 @@ export class TopicsService implements DirectoryService {
     await SharedEngine.of(this.directory).closeForBroker();
   }
 
+  /** The node's listeners go on at the next owner, also if this service has never opened. */
   dismiss(): void {
+    this.pause(false);
     this.#open?.server.dismiss();
   }
 
