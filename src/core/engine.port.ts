@@ -245,6 +245,8 @@ export interface AppendOutcome {
 }
 
 export interface Membership {
+  /** Takes no more claims, and lets other nodes have each one as soon as it is released. `leave` must follow. */
+  withdraw?(): void;
   /** Ends this node's claims and lets other nodes have them. Commit first. Idempotent. */
   leave(): Promise<void>;
 }

@@ -282,3 +282,10 @@ it('closes the workers and queues after a failed startup', async () => {
   await expect(app.init()).rejects.toThrow('no mail server');
   expect([app.get(Mailer).worker.closing, mailOf(app).closing]).not.toContain(undefined);
 });
+
+it('starts once for a testing module and its application, and says why it cannot start after a close', async () => {
+  const imports = [MmmqModule.forRoot({ store: await newDirectory() })];
+  const module = await (await Test.createTestingModule({ imports }).compile()).init();
+  await (await module.createNestApplication().init()).close();
+  await expect(module.createNestApplication().init()).rejects.toThrow('compile the testing module again');
+});

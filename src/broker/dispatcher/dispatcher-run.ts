@@ -195,7 +195,13 @@ export class DispatcherRun {
     this.stopping.end();
     this.group.pacer?.interrupt();
     this.group.activity.wakeWaiters();
-    await Promise.all([...Array.from(this.running.values(), (worker) => worker.stop()), this.endSideRequests()]);
+    // One long call must not keep the dispatcher's other topics from the other nodes.
+    void this.membership?.then((membership) => membership?.withdraw?.());
+    const stop = async (worker: TopicWorker): Promise<void> => {
+      await worker.stop();
+      if ((await this.membership)?.withdraw !== undefined) worker.releaseClaim();
+    };
+    await Promise.all([...Array.from(this.running.values(), stop), this.endSideRequests()]);
     try {
       await (await this.membership)?.leave();
     } catch (error) {

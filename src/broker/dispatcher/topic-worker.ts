@@ -118,6 +118,11 @@ export abstract class TopicWorker implements RetryingWorker {
     this.terms.logger.warn(`${this.logPrefix}: worker did not stop in time and was abandoned`);
   }
 
+  /** Call it after {@link stop}. */
+  releaseClaim(): void {
+    this.deps.claim.release();
+  }
+
   /**
    * Ends backoffs or a pause, so that the worker looks at its directives and tries again now.
    * @param offset limits it to the backoff of this message

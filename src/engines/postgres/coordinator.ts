@@ -114,7 +114,11 @@ export class Coordinator {
     if (this.groups.has(group.name)) throw new InvalidValueError('name', group.name, 'this node has already joined');
     this.groups.set(group.name, group);
     await this.settle();
-    return { leave: () => this.leave(group) };
+    const withdraw = (): void => {
+      group.isWithdrawn = true;
+      this.claimsChanged();
+    };
+    return { withdraw, leave: () => this.leave(group) };
   }
 
   topicsAdded(): void {
@@ -199,7 +203,7 @@ export class Coordinator {
       if (covered.length === 0 || !group.patterns.every((pattern) => covered.includes(pattern)))
         this.offered.add(group);
     }
-    return [...this.groups.values()].filter((group) => this.offered.has(group));
+    return [...this.groups.values()].filter((group) => this.offered.has(group) && !group.isWithdrawn);
   }
 
   private async survey(session: string): Promise<void> {

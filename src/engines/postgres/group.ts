@@ -17,6 +17,8 @@ export class Group {
   readonly assigned: Map<number, PostgresTopicLog | undefined> = new Map();
   /** Assigned, but not held. */
   readonly missing: Set<number> = new Set();
+  /** Set while this node shuts down. The other nodes then no longer count it as a member. */
+  isWithdrawn = false;
   private readonly declined = new Set<number>();
   private assignment: Assignment | Owners | undefined;
   private members = '';
