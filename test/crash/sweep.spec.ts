@@ -9,7 +9,7 @@ import { MIN_IMAGES, PARTS, type PartName } from './parts.js';
 
 /** Runs a sample of `npm run crash`, also in child processes. `MMMQ_CRASH_SEED` sets the seed. */
 const SEED = String(SWEEP_SEED);
-/** On two cores, all parts together then take about 40 s. */
+/** On two cores, all parts together then take about a minute, with their build. */
 const PART_MS = sweepLimitMs(1_200);
 const IS_LIMITED = Number.isFinite(PART_MS);
 const LIMIT_MS = 1_800_000;

@@ -180,4 +180,20 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
     '?? Infinity) < sentAtMs)',
     '?? Infinity) < -sentAtMs)',
   ),
+  {
+    name: 'a second request of adds runs before the first',
+    edits: [
+      {
+        file: 'src/queues/protocol/queue-server.ts',
+        find: 'this.#lastBegun.get(client) !== follows[1]',
+        replace: 'false',
+      },
+    ],
+    insteadOfSweep: { spec: 'test/queues/following-adds.spec.ts', because: 'the sweep has no job protocol' },
+  },
+  {
+    name: 'a second request of adds deletes the receipts of the first',
+    edits: [{ file: 'src/queues/protocol/queue-server.ts', find: 'follows?.[0] ?? firstSeq', replace: 'firstSeq' }],
+    insteadOfSweep: { spec: 'test/queues/following-adds.spec.ts', because: 'the sweep has no job protocol' },
+  },
 ];

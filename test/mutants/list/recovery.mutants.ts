@@ -67,7 +67,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
   {
     name: 'no repair is applied',
     seenIn,
-    edits: [{ file: RECOVERY, find: 'await repair.apply(step);', replace: '' }],
+    edits: [{ file: RECOVERY, find: 'for (const step of findings.repairs)', replace: 'for (const step of [])' }],
   },
   {
     name: 'a failed repair is ignored',

@@ -67,12 +67,13 @@ export const ROTATION_MUTANTS: readonly Mutant[] = [
       { file: CHAIN, find: '    const baseOffset = this.count;\n', replace: '' },
       {
         file: CHAIN,
-        find: '      await segment.append(payloads.slice(next, end), this.options.assertOwned, this.options.deferral?.allowed);\n      next = end;',
-        replace: `      const appending = segment.append(payloads.slice(next, end), this.options.assertOwned, this.options.deferral?.allowed);
+        find:
+          'await segment.append(payloads.slice(next, end), this.options.assertOwned, ' +
+          'this.options.deferral?.allowed);',
+        replace: `const appending = segment.append(payloads.slice(next, end), this.options.assertOwned);
       appending.catch(() => undefined);
       if (end < payloads.length) await this.rotate(segment.nextOffset + end - next);
-      await appending;
-      next = end;`,
+      await appending;`,
       },
     ],
   },
