@@ -3,7 +3,7 @@ import { TransactionalAdapterTypeOrm } from '@nestjs-cls/transactional-adapter-t
 import { BullModule } from '@nestjs/bullmq';
 import { Module } from '@nestjs/common';
 import { TypeOrmModule } from '@nestjs/typeorm';
-import { MmmqModule, typeOrmTransaction } from 'mmmq';
+import { MmmqModule, trackTransactions, typeOrmTransaction } from 'mmmq';
 import { ClsModule } from 'nestjs-cls';
 import { DataSource } from 'typeorm';
 import { INVOICES, InvoicesProcessor } from './invoices.processor.js';
@@ -15,7 +15,7 @@ import { OrdersService } from './orders.service.js';
 const url = process.env['DATABASE_URL'];
 if (url === undefined) throw new Error('set DATABASE_URL to a PostgreSQL database; "npm run postgres" starts one');
 
-const adapter = new TransactionalAdapterTypeOrm({ dataSourceToken: DataSource });
+const adapter = trackTransactions(new TransactionalAdapterTypeOrm({ dataSourceToken: DataSource }));
 
 /** Lets mmmq find the transaction that `@Transactional()` has opened. Outside one, calls store directly. */
 function currentTransaction() {

@@ -17,7 +17,7 @@ const PACKAGES = {
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
 it('the manual lists each adapter with the oldest and the newest version that are tested', async () => {
-  const section = read('docs/reference/compatibility.md').split('## Database libraries')[1]!.split('\n## ')[0]!;
+  const section = read('docs/reference/transactions.md').split('## Adapters')[1]!.split('\n## ')[0]!;
   const lines = section.split('\n').filter((line) => line.startsWith('| '));
   const [, ...rows] = lines.map((line) => line.slice(2, -2).split(' | '));
   const oldest = versionsOf('oldest');

@@ -40,9 +40,17 @@ export interface Generated {
   readonly directory: string;
 }
 
+/** The generator needs no engine, so this environment stops it from downloading one. */
+export const GENERATOR_ENV = {
+  ...process.env,
+  PRISMA_SCHEMA_ENGINE_BINARY: process.execPath,
+  PRISMA_QUERY_ENGINE_LIBRARY: process.execPath,
+  CHECKPOINT_DISABLE: '1',
+  PRISMA_HIDE_UPDATE_MESSAGE: '1',
+};
+
 /**
- * Generates the client from the installed packages. The generator needs no engine, so the environment stops it from
- * downloading one. The output goes under node_modules, where its imports resolve.
+ * Generates the client from the installed packages. The output goes under node_modules, where its imports resolve.
  * @param pool options of the driver's pool
  */
 export async function generate(url: string, pool: object = {}): Promise<Generated> {
@@ -55,13 +63,7 @@ export async function generate(url: string, pool: object = {}): Promise<Generate
     [join(NODE_MODULES, 'prisma/build/index.js'), 'generate', '--schema', schema],
     {
       cwd: join(NODE_MODULES, '..'),
-      env: {
-        ...process.env,
-        PRISMA_SCHEMA_ENGINE_BINARY: process.execPath,
-        PRISMA_QUERY_ENGINE_LIBRARY: process.execPath,
-        CHECKPOINT_DISABLE: '1',
-        PRISMA_HIDE_UPDATE_MESSAGE: '1',
-      },
+      env: GENERATOR_ENV,
     },
   );
   const adapter = new PrismaPg({ connectionString: url, ...pool });

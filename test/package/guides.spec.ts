@@ -22,7 +22,11 @@ const INBOX = 'docs/events/inbox.md';
 const WEB_AND_WORKERS = 'docs/events/postgres.md#run-a-web-application-and-workers';
 const OUTBOX = 'docs/outbox/outbox.md';
 /** Programs that commit an order on PostgreSQL, and print its receipt. */
-const COMMITS = ['docs/jobs/events-and-jobs.md', 'docs/jobs/transactions.md', 'docs/events/transactional.md'];
+const COMMITS = [
+  'docs/jobs/events-and-jobs.md',
+  'docs/start/transactions.md#with-typeorm',
+  'docs/start/transactions.md#with-an-explicit-transaction',
+];
 
 /** Programs that keep running, and what each prints when it has done its job. */
 const SERVERS: [string, RegExp][] = [

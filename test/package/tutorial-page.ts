@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { install, pack, REPOSITORY } from './installed-package.js';
 
@@ -49,9 +49,11 @@ export class TutorialPage {
     return app;
   }
 
-  /** Writes each TypeScript block to the path in its first line. */
+  /** Writes each block to the path in its first line. */
   async writeFiles(app: string): Promise<void> {
-    for (const [, code = '', path = ''] of this.text.matchAll(/^```ts\n(\/\/ (\S+)\n.*?)^```$/gms))
+    for (const [, code = '', path = ''] of this.text.matchAll(/^```\w+\n(\/\/ (\S+)\n.*?)^```$/gms)) {
+      await mkdir(dirname(join(app, path)), { recursive: true });
       await writeFile(join(app, path), code);
+    }
   }
 }
