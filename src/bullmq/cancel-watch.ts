@@ -1,3 +1,4 @@
+import { inBackground } from '../common/async/index.js';
 import type { Session } from './session.js';
 
 /** Every event of a queue ends the wait, so this limits the reads of a busy one. */
@@ -10,7 +11,11 @@ const PAUSE_AFTER_ERROR_MS = 1_000;
 type Abort = (id: string, reason: string) => unknown;
 
 /** Calls `abort` for each cancelled active job, until the session closes. It reads rows, so it misses none. */
-export async function watchCancellations(session: Session, queue: string, abort: Abort): Promise<void> {
+export function watchCancellations(session: Session, queue: string, abort: Abort): Promise<void> {
+  return inBackground(() => watch(session, queue, abort));
+}
+
+async function watch(session: Session, queue: string, abort: Abort): Promise<void> {
   while (session.closing === undefined) {
     try {
       const { jobs, position } = await session.call('listCancelling', queue);

@@ -13,6 +13,7 @@ import {
   REDIS_CONNECTOR,
 } from './connection.options.js';
 import { restoreContextIn } from './job-context.js';
+import { detachLoops } from './loop-context.js';
 import { MmmqBackend } from './mmmq.backend.js';
 import { wrapPlainAdds } from './plain-adds.js';
 import { Session } from './session.js';
@@ -64,6 +65,7 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   // On a directory, filling would give a whole burst to the first worker that wakes. Single takes spread it evenly.
   if (isWorker && 'postgres' in location && this !== undefined) backend.fillSlotsOf(this as bullmq.Worker);
   if (isWorker && owner.allowRemoteCancel === true) backend.watchCancellations(this as bullmq.Worker);
+  detachLoops(this, settings);
   if (isWorker && this !== undefined) prepareWorker(this as bullmq.Worker, options.connection);
   if (this !== undefined)
     options.connection.onClient?.({ owner: this as bullmq.QueueBase, isWorker, session, supervisor });

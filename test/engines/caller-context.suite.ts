@@ -65,6 +65,11 @@ export function describeCallerContext(
         return record('delayed');
       }
 
+      @MessageListener('tick')
+      scheduled() {
+        return record('tick');
+      }
+
       @MessageListener('flaky')
       retried(_content: unknown, { attempt }: MessageContext) {
         if (attempt === 1) throw new Error('not yet');
@@ -112,9 +117,9 @@ export function describeCallerContext(
       void context.run(incoming.url, handle);
     });
     await app.listen(0, '127.0.0.1');
-    const post = (path: string, body: object = {}) =>
-      request(app.getHttpServer())
-        .post(path)
+    const http = request(app.getHttpServer());
+    const post = (path: string, body: object = {}, method = 'post') =>
+      http[method](path)
         .set('connection', 'close')
         .send(body)
         .expect(({ ok, text }) => expect(ok || text).toBe(true));
@@ -173,10 +178,16 @@ export function describeCallerContext(
     // This request sets the timer of the delayed messages.
     await post('/events', { topic: 'later', content: 1, delayMs: 3_600_000 });
     await called(CALLS, 1);
+    await post('/admin/v1/dispatchers/local/pause');
+    await post('/admin/v1/dispatchers/local/resume');
+    await post('/admin/v1/schedules/tick', { cron: '* * * * * *', topic: 'tick', content: 1 }, 'put');
+    await post('/admin/v1/retention/run');
+    await called(['tick'], 1);
     await untilTrue(async () => (await connections()) === 0);
     const started = await startedInRequests(context, async () => {
       for (let index = 1; index < REQUESTS; index += 1) await publishAll(producer, index);
       await called(CALLS, REQUESTS);
+      await called(['tick'], 2);
     });
     expect(started).toEqual([]);
   });

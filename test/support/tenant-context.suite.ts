@@ -124,7 +124,7 @@ export function describeTenantContext(newStore: () => Promise<MmmqOptions['store
       flows: (name) => flows.addBulk([node(name)]),
     };
     const handled = async (count: number) => (await until(() => seen.length >= count), seen.splice(0));
-    return { app, producer, mail, flows, node, calls, handled, seen, errors, failures };
+    return { app, producer, mail, mailer: app.get(Mailer), flows, node, calls, handled, seen, errors, failures };
   }
 
   describe('the option context', () => {
@@ -139,6 +139,19 @@ export function describeTenantContext(newStore: () => Promise<MmmqOptions['store
       await Promise.all(tenants.map(place));
       const contexts = Object.fromEntries(await handled(tenants.length));
       expect(Object.values(contexts)).toEqual(tenants.map((tenant) => (tenant === undefined ? {} : { tenant })));
+    });
+
+    it("gives a worker's events no tenant of the request that has resumed or created it", async () => {
+      const { app, producer, mail, mailer, handled } = await start();
+      const { worker: resumed } = mailer;
+      await asTenant('acme', () => resumed.pause().then(() => resumed.resume()));
+      const other = app.get<Queue>(getQueueToken('batched'));
+      const created = asTenant('acme', () => new Worker('batched', async () => undefined, other.opts));
+      opened.push(created);
+      resumed.on('completed', () => producer.produce('noted', 'resumed'));
+      created.on('completed', () => producer.produce('noted', 'created'));
+      await asTenant('globex', () => Promise.all([mail.add('job', {}), other.add('job', {})]));
+      expect(Object.fromEntries(await handled(3))).toEqual({ job: { tenant: 'globex' }, resumed: {}, created: {} });
     });
 
     it('gives each call the values of the moment at which it was made', async () => {

@@ -1,5 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
-import { Listeners } from '../../common/async/index.js';
+import { inBackground, Listeners } from '../../common/async/index.js';
 import {
   conflictError,
   controlChangeOf,
@@ -113,7 +113,8 @@ export class LogControlStore implements ControlStore {
     return new Promise((resolve, reject) => {
       if (this.isClosed) throw new MmmqError(ErrorCode.CLOSED, 'the broker is stopped');
       this.waiting.push({ key, record: controlChangeOf(key, value), ifVersion, isOptional, resolve, reject });
-      this.writing ??= this.write();
+      // The listeners start loops, which outlast the caller.
+      this.writing ??= inBackground(() => this.write());
     });
   }
 
@@ -130,10 +131,8 @@ export class LogControlStore implements ControlStore {
     await this.writing;
   }
 
-  /** Never throws. */
+  /** Never throws. Puts of the same tick share the first append. */
   private async write(): Promise<void> {
-    // Puts of the same tick share the first append.
-    await undefined;
     while (this.waiting.length > 0) {
       const puts = this.takePuts();
       if (puts.length === 0) continue;

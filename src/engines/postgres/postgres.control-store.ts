@@ -1,4 +1,4 @@
-import { Listeners, Semaphore } from '../../common/async/index.js';
+import { inBackground, Listeners, Semaphore } from '../../common/async/index.js';
 import {
   conflictError,
   controlChangeOf,
@@ -60,7 +60,8 @@ export class PostgresControlStore implements ControlStore {
     if (Buffer.byteLength(key) > KEY_MAX_BYTES || /[\0\p{Cs}]/u.test(key))
       throw new InvalidValueError('control key', key, `it must be text of at most ${KEY_MAX_BYTES} bytes, without NUL`);
     try {
-      return await this.turn.run(() => this.store(key, json, ifVersion));
+      // The listeners start loops, which outlast the caller.
+      return await this.turn.run(() => inBackground(() => this.store(key, json, ifVersion)));
     } catch (error) {
       throw writeFailure(error);
     }

@@ -1,6 +1,7 @@
-import { describe, expect, it } from '@jest/globals';
+import { once } from 'node:events';
+import { describe, expect, it, jest } from '@jest/globals';
 import { Queue, QueueEvents, Worker } from 'bullmq';
-import { mmmqConnection } from '../../../src/bullmq/index.js';
+import { allowRemoteCancel, mmmqConnection } from '../../../src/bullmq/index.js';
 import { closeContextsAfterEach, REQUEST_CONTEXTS, startedInRequests } from '../../support/request-contexts.js';
 import { untilTrue } from '../../support/until.js';
 
@@ -34,6 +35,60 @@ export function describeJobContext(newLocation: () => Promise<Parameters<typeof 
         expect([...new Set(seen)]).toEqual([undefined]);
       } finally {
         await Promise.all([worker.close(), events.close(), queue.close()]);
+      }
+    });
+
+    it.each(['cls-hooked', 'AsyncLocalStorage'])('moves no loop into its context of %s', async (name) => {
+      const context = REQUEST_CONTEXTS[name]();
+      const options = { connection: mmmqConnection(await newLocation()), autorun: false };
+      const seen: unknown[] = [];
+      const note = async () => void seen.push(context.current());
+      const queue = new Queue('mail', options);
+      const worker = new Worker('mail', note, { ...options, stalledInterval: 5 }).on('completed', note);
+      const events = new QueueEvents('mail', { ...options, lastEventId: '0-0' }).on('completed', note);
+      const stalledChecks = jest.spyOn(worker, 'moveStalledJobsToWait');
+      const calls = {
+        run() {
+          void Promise.all([worker.run(), events.run()]);
+          expect(worker.isRunning()).toBe(true);
+          return expect(worker.run()).rejects.toThrow('already running');
+        },
+        resume: () => worker.pause().then(() => Promise.all([worker.resume(), worker.resume()])),
+        resumeAtOnce: () => worker.pause(true).then(() => worker.resume()),
+        concurrency: () => (worker.concurrency = 3),
+        resumeQueue: () => queue.pause().then(() => queue.resume()),
+        allowRemoteCancel: () => allowRemoteCancel(worker),
+      };
+      const runJob = async () => {
+        const expected = seen.length + 3;
+        stalledChecks.mockClear();
+        await queue.add('job', {});
+        await untilTrue(() => seen.length === expected && stalledChecks.mock.calls.length > 1);
+      };
+      try {
+        for (const [request, call] of Object.entries(calls)) {
+          await context.run(request, async () => call());
+          await runJob();
+          expect([request, await startedInRequests(context, runJob)]).toEqual([request, []]);
+        }
+        expect([...new Set(seen)]).toEqual([undefined]);
+      } finally {
+        await Promise.all([worker.close(), events.close(), queue.close()]);
+      }
+    });
+
+    it('keeps the context in which a worker was created', async () => {
+      const context = REQUEST_CONTEXTS['AsyncLocalStorage']();
+      const options = { connection: mmmqConnection(await newLocation()) };
+      const queue = new Queue('mail', options);
+      const worker = await context.run('own', async () => new Worker('mail', async () => context.current(), options));
+      try {
+        await worker.waitUntilReady();
+        await context.run('other', () => worker.pause().then(() => worker.resume()));
+        const [[, result]] = await Promise.all([once(worker, 'completed'), queue.add('job', {})]);
+        expect(result).toBe('own');
+      } finally {
+        await Promise.all([worker.close(), queue.close()]);
       }
     });
   });
