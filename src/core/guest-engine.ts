@@ -27,6 +27,8 @@ export class GuestEngine implements Engine {
       staging && {
         stage: (...call) => staging.stage(...call),
         waitingTopic: () => staging.waitingTopic(),
+        keepOrder: (publisher) => staging.keepOrder?.(publisher),
+        untilHeld: async (topic, id) => staging.untilHeld?.(topic, id),
         drain: () => NOTHING,
         rejections: () => staging.rejections(),
       }

@@ -1,4 +1,4 @@
-import type { Engine, Membership } from './engine.port.js';
+import type { Engine, Membership, TopicLog } from './engine.port.js';
 
 /** An application's open transaction. The adapters in common/postgres implement it. */
 export interface StagingTransaction {
@@ -26,6 +26,8 @@ export interface StagedPublisher<M extends CommittedMessage> {
   parse(body: Buffer): M;
   /** Publishes in order. A rejection with the code REFUSED is final, and any other is retried. */
   publish(messages: readonly M[]): Promise<readonly PromiseSettledResult<unknown>[]>;
+  /** Stores the valid and new messages of one topic with the given function, while an append waits for them. */
+  publishAhead(messages: readonly M[], append: TopicLog['append']): Promise<void>;
 }
 
 /** Returns the messages to write, once their contents are validated. */
@@ -40,6 +42,13 @@ export interface Staging {
   stage(transaction: StagingTransaction, validated: StagedMessages): Promise<void>;
   /** The topic of the oldest committed message that is not published yet, if any. */
   waitingTopic(): Promise<string | undefined>;
+  /** From now on, this node's appends to a topic follow all messages that have been committed for it. */
+  keepOrder?<M extends CommittedMessage>(publisher: StagedPublisher<M>): void;
+  /**
+   * If a delayed message with this id is committed, waits until it is in the log of delayed messages.
+   * @throws {MmmqError} IO if that takes too long
+   */
+  untilHeld?(topic: string, id: string): Promise<void>;
   /** Offers to publish the messages of committed transactions. One node does so at a time. */
   drain<M extends CommittedMessage>(publisher: StagedPublisher<M>): Membership;
   /** Describes the committed messages that were rejected and are still kept, with the remedy. Undefined if none. */

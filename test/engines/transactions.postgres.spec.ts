@@ -15,6 +15,7 @@ import {
   TransactionalPublisher,
 } from '../../src/index.js';
 import { Database } from '../../src/engines/postgres/database.js';
+import { PostgresStaging } from '../../src/engines/postgres/postgres.staging.js';
 import { PostgresTopicLog } from '../../src/engines/postgres/postgres.topic-log.js';
 import { LIBRARIES, Library } from '../outbox/support/libraries/index.js';
 import { brokerApplication } from '../support/broker-application.js';
@@ -282,6 +283,80 @@ describe("a publish in the application's transaction", () => {
     await expect(app.get(TransactionalPublisher).publish(pgTransaction(ended), draft)).rejects.toMatchObject({
       code: ErrorCode.INVALID_SETTINGS,
     });
+  });
+});
+
+describe('a later call', () => {
+  const direct = (app: INestApplication, draft: MessageDraft) => app.get(TopicQueueService).append(messageOf(draft));
+  /** As if the node with the role had died. */
+  const withoutRole = () => jest.spyOn(PostgresStaging.prototype, 'messagesStaged').mockReturnValue();
+  afterEach(() => void jest.restoreAllMocks());
+
+  it('follows the committed messages of its topic, on any node, and each is stored once', async () => {
+    const nodes = [await start(), await start()];
+    const expected = Array.from({ length: 30 }, (_, index) => index);
+    const keys = ['t.0', 't.1', 't.2', 'u.0'];
+    const send = async (key: string) => {
+      const [topic] = key.split('.');
+      const client = await begin();
+      for (let content = 0; content < expected.length; content += 2) {
+        await nodes[0].publisher.publish(pgTransaction(client), { topic, key, content });
+        await client.query('COMMIT AND CHAIN');
+        const id = content % 3 === 0 ? undefined : `${key}-${content}`;
+        await direct(nodes[(content / 2) % 2].app, { topic, key, id, content: content + 1 });
+      }
+    };
+    await Promise.all(keys.map(send));
+    await untilDrained();
+    const all = [...(await stored('t')), ...(await stored('u'))];
+    for (const key of keys)
+      expect(all.filter((each) => each.key === key).map(({ content }) => content)).toEqual(expected);
+    expect(await staged()).toEqual([]);
+  });
+
+  it('publishes more than a page of them itself, also if it shares its transaction with other topics', async () => {
+    withoutRole();
+    const { app, publisher } = await start();
+    const toAll = (content: string) => Promise.all(['t', 'u', 'v'].map((topic) => direct(app, { topic, content })));
+    await toAll('first');
+    const numbers = Array.from({ length: 1100 }, (_, index) => index);
+    await commit(publisher, ...numbers.map((content) => ({ topic: 't', content })));
+    await toAll('last');
+    expect([await contents(), await staged()]).toEqual([['first', ...numbers, 'last'], []]);
+    const transactions = `SELECT count(DISTINCT changed_by)::int FROM ${schema}.heads WHERE next_offset = 2`;
+    expect(await sql(url, transactions)).toEqual([[1]]);
+  });
+
+  it('leaves duplicate, invalid and delayed ones to the node with the role', async () => {
+    const role = withoutRole();
+    const { app, publisher } = await start();
+    await direct(app, { topic: 't', id: 'a', content: 1 });
+    await sql(url, `INSERT INTO ${schema}.staged (topic, is_delayed, body) VALUES ('t', false, 'no JSON')`);
+    const second = { topic: 't', id: 'b', content: 2 };
+    const delayed = { topic: 't', content: 'delayed', delayMs: 3_600_000 };
+    await commit(publisher, { topic: 't', id: 'a', content: 'other' }, second, second, delayed);
+    expect(await direct(app, second)).toMatchObject({ offset: 1 });
+    await direct(app, { topic: 't', content: 3 });
+    role.mockRestore();
+    await untilDrained();
+    expect([await contents(), (await staged()).length]).toEqual([[1, 2, 3], 2]);
+  });
+
+  it('fails if they cannot be stored', async () => {
+    withoutRole();
+    const { app, publisher } = await start();
+    await sql(url, `ALTER TABLE ${schema}.messages ADD CHECK (message_id IS NULL)`);
+    await commit(publisher, { topic: 't', content: 1 });
+    await expect(direct(app, { topic: 't', content: 2 })).rejects.toMatchObject({ code: ErrorCode.APPEND_FAILED });
+    expect([await contents(), await staged()]).toEqual([[], [null]]);
+  });
+
+  it('cancels a delayed message that has just committed, on any node', async () => {
+    const nodes = [await start(), await start()];
+    for (const [index, id] of ['a', 'b', 'c', 'd'].entries()) {
+      await commit(nodes[0].publisher, { topic: 't', id, content: 1, delayMs: 3_600_000 });
+      expect(await nodes[index % 2].app.get(DelayService).cancel('t', id)).toBe(true);
+    }
   });
 });
 

@@ -17,6 +17,7 @@ import {
   type EngineProblem,
   ErrorCode,
   MmmqError,
+  stagingOf,
   topicProblem,
 } from '../../core/index.js';
 import { type Delay, heldMessageOf, idProblem, type Message, PublishRefusedError } from '../../message/index.js';
@@ -44,7 +45,7 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
 
   /** @internal */
   constructor(
-    @Inject(ENGINE) engine: Engine,
+    @Inject(ENGINE) private readonly engine: Engine,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(BROKER_SETTINGS) private readonly settings: Pick<BrokerSettings, 'delay'>,
   ) {
@@ -111,6 +112,7 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
   async cancel(topic: string, id: string): Promise<boolean> {
     assertValid('topic', typeof topic === 'string' ? topicProblem(topic) : 'a topic must be a string');
     assertValid('id', typeof id === 'string' ? idProblem(id) : 'an id must be a string');
+    await stagingOf(this.engine)?.untilHeld?.(topic, id);
     const journal = await this.follower.readyJournal();
     const candidates = (await journal?.read(({ index }) => index.candidates(topic, id))) ?? [];
     const copies = candidates.filter((each) => each.topic === topic && each.id === id);

@@ -62,7 +62,7 @@ export class AppendQueue {
 
   /** @param onStored called for each durable message that is not void, in log order, before its caller is notified */
   constructor(
-    private readonly log: TopicLog,
+    private readonly log: Pick<TopicLog, 'topic' | 'isShared' | 'append'>,
     private readonly clock: Clock,
     private readonly onStored: (offset: number, message: Message) => void,
     private readonly groupMaxBytes = GROUP_COMMIT_MAX_BYTES,
@@ -97,6 +97,12 @@ export class AppendQueue {
     options?: AppendOptions,
   ): Promise<readonly QueuedAppendOutcome[]> {
     return new Promise((resolve) => this.#enqueueRun(messages, checkedTo, options, resolve));
+  }
+
+  /** A second queue for the same log, for messages that the append in flight is waiting for. */
+  through(append: TopicLog['append']): AppendQueue {
+    const log = { topic: this.log.topic, isShared: this.log.isShared, append };
+    return new AppendQueue(log, this.clock, this.onStored, this.groupMaxBytes, this.onGroupCommit);
   }
 
   /** Resolves when all messages enqueued so far have an outcome. */

@@ -164,6 +164,21 @@ export class TopicQueue {
   }
 
   /**
+   * Stores messages that the append in flight is waiting for. It skips known ids and messages that are refused.
+   * @internal
+   */
+  async appendAhead(messages: readonly Message[], append: TopicLog['append']): Promise<void> {
+    const checkedTo = this.nextOffset;
+    const fresh: Message[] = [];
+    for (const message of messages) if ((await this.firstCopyOf(message)) === undefined) fresh.push(message);
+    if (fresh.length === 0) return;
+    for (const outcome of await this.#appendQueue.through(append).enqueueAll(fresh, checkedTo)) {
+      if (outcome.status === 'fulfilled' || isVoided(outcome)) continue;
+      if (!(outcome.reason instanceof PublishRefusedError)) throw outcome.reason;
+    }
+  }
+
+  /**
    * Looks for the message's id in the idempotency window, up to {@link nextOffset}.
    * @internal
    */

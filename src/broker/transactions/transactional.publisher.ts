@@ -17,8 +17,10 @@ import {
   type Engine,
   type Membership,
   type StagedMessage,
+  type StagedPublisher,
   type Staging,
   type StagingTransaction,
+  type TopicLog,
 } from '../../core/index.js';
 import {
   type Delay,
@@ -30,7 +32,7 @@ import {
 } from '../../message/index.js';
 import { DelayService } from '../delay/index.js';
 import { BROKER_SETTINGS, type WithSecrets } from '../settings/index.js';
-import { TopicQueueService } from '../topic-queue/index.js';
+import { type TopicQueue, TopicQueueService } from '../topic-queue/index.js';
 import {
   assertWithinLimits,
   checkedDraft,
@@ -81,6 +83,11 @@ interface Committed extends CommittedMessage, Traced {
 export class TransactionalPublisher implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy {
   private membership: Membership | undefined;
   private activeTrace: ActiveTrace | undefined;
+  private readonly committed: StagedPublisher<Committed> = {
+    parse,
+    publish: (messages) => this.publishCommitted(messages),
+    publishAhead: (messages, append) => this.publishAhead(messages, append),
+  };
 
   /** @internal */
   constructor(
@@ -164,11 +171,12 @@ export class TransactionalPublisher implements OnModuleInit, OnApplicationBootst
   }
 
   async onModuleInit(): Promise<void> {
+    stagingOf(this.engine)?.keepOrder?.(this.committed);
     this.activeTrace = await activeTrace();
   }
 
   onApplicationBootstrap(): void {
-    this.membership = stagingOf(this.engine)?.drain({ parse, publish: (messages) => this.publishCommitted(messages) });
+    this.membership = stagingOf(this.engine)?.drain(this.committed);
   }
 
   async onModuleDestroy(): Promise<void> {
@@ -192,6 +200,13 @@ export class TransactionalPublisher implements OnModuleInit, OnApplicationBootst
         return inSpan('store', each, outcome, ({ status }) => (status === 'rejected' ? 'not_stored' : undefined));
       }),
     );
+  }
+
+  private async publishAhead(committed: readonly Committed[], append: TopicLog['append']): Promise<void> {
+    const topicQueue = this.topicQueues.topicQueue((committed[0] as Committed).topic) as TopicQueue;
+    const messages = committed.map(({ message }) => message);
+    const storing = topicQueue.appendAhead(messages, append);
+    await Promise.all(committed.map((each) => inSpan('store', each, storing)));
   }
 
   private async store(messages: readonly Message[]): Promise<PromiseSettledResult<unknown>[]> {

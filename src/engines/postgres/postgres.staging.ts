@@ -1,4 +1,4 @@
-import { endsWithin, Loop } from '../../common/async/index.js';
+import { endsWithin, Loop, monotonicMs, pause } from '../../common/async/index.js';
 import {
   KnownServer,
   MarkedTransaction,
@@ -24,25 +24,23 @@ import {
 } from '../../core/index.js';
 import { textArray } from './array-values.js';
 import type { LogContext } from './postgres.topic-log.js';
-import { StagedRows } from './staged-rows.js';
+import { publishAhead } from './staged-ahead.js';
+import { firstPageOf, PAGE, QUEUE, StagedRows } from './staged-rows.js';
 
 const ROLE = 'transactions';
 const RETRY_MS = 1000;
 /** The feed wakes the loop earlier if there is work. */
 const IDLE_MS = 60_000;
-const PASS = { count: 1000, bytes: 8 * 1024 * 1024 };
 /** A topic may be locked. So after this time, the next pass begins without the queues that are still busy. */
 const PASS_WAIT_MS = 100;
 /** Busy queues hold their messages in memory. No further rows are read while they have as many as this many passes. */
 const MAX_BUSY_PASSES = 4;
 
-/** The messages of one queue keep their order. A topic's delayed messages have a queue of their own. */
-const QUEUE = "concat(topic, CASE WHEN is_delayed THEN ' (delayed)' END)";
-const NEXT_ROWS = `SELECT id, queue, topic, is_delayed, encode(body, 'hex') FROM (
-    SELECT *, sum(octet_length(body)) OVER (ORDER BY id) - octet_length(body) AS earlier_bytes FROM (
-      SELECT id, ${QUEUE} AS queue, topic, is_delayed, body FROM staged
-      WHERE rejection IS NULL AND ${QUEUE} <> ALL ($1) AND id >= $2 ORDER BY id LIMIT ${PASS.count}) first_rows
-  ) sized WHERE earlier_bytes < ${PASS.bytes} ORDER BY id`;
+const NEXT_ROWS = firstPageOf(`rejection IS NULL AND ${QUEUE} <> ALL ($1) AND id >= $2`);
+
+/** The last delayed row of a topic whose body has a text, up to a row's id. */
+const LAST_DELAYED = `SELECT id FROM staged WHERE rejection IS NULL AND is_delayed AND topic = $1
+  AND position($2::bytea IN body) > 0 AND id BETWEEN $3 AND $4 ORDER BY id DESC LIMIT 1`;
 
 const WAITING_TOPIC = 'SELECT topic FROM staged WHERE rejection IS NULL ORDER BY id LIMIT 1';
 
@@ -128,6 +126,31 @@ export class PostgresStaging implements Staging {
     return { leave: () => this.stop() };
   }
 
+  keepOrder<M extends CommittedMessage>(publisher: StagedPublisher<M>): void {
+    this.context.publishAhead = (log, lastId) => publishAhead(this.context, publisher, log, lastId);
+  }
+
+  async untilHeld(topic: string, id: string): Promise<void> {
+    const { database, stagedFloor } = this.context;
+    const { timeoutMs, pollIntervalMs } = database.options;
+    const endMs = monotonicMs() + timeoutMs;
+    // Another message may mention the id too, which only costs a wait.
+    const quotedId = Buffer.from(JSON.stringify(id));
+    let lastId = Number.MAX_SAFE_INTEGER;
+    for (;;) {
+      const [row] = await database.query(LAST_DELAYED, [topic, quotedId, stagedFloor.id, lastId]);
+      if (row === undefined) return;
+      if (monotonicMs() >= endMs)
+        throw new MmmqError(
+          ErrorCode.IO,
+          `message ${id} is committed, but no node has taken it from staged yet; retry`,
+        );
+      lastId = Number(row[0]);
+      this.messagesStaged();
+      await pause(Math.min(pollIntervalMs, PASS_WAIT_MS));
+    }
+  }
+
   async waitingTopic(): Promise<string | undefined> {
     const [row] = await this.context.database.query(WAITING_TOPIC);
     return row?.[0] ?? undefined;
@@ -181,7 +204,7 @@ export class PostgresStaging implements Staging {
     const paused = [...this.retryAtMs].filter(([, atMs]) => atMs > performance.now()).map(([queue]) => queue);
     const skipped = textArray([...paused, ...this.busy.keys()]);
     const assertCurrent = database.pin();
-    const rows = await database.query(NEXT_ROWS, [skipped, this.context.stagedFloor.id], PASS);
+    const rows = await database.query(NEXT_ROWS, [skipped, this.context.stagedFloor.id], PAGE);
     const queues = new Map<string, Waiting<M>[]>();
     for (const [rowId, queue, topic, isDelayed, hex] of rows as [string, string, string, string, string][]) {
       const row = { rowId, queue, topic, isDelayed: isDelayed === 't', body: Buffer.from(hex, 'hex'), assertCurrent };
@@ -201,7 +224,7 @@ export class PostgresStaging implements Staging {
   private get isFull(): boolean {
     const rows = [...this.busy.values()].flatMap((publish) => publish.rows);
     const bytes = rows.reduce((sum, { body }) => sum + body.length, 0);
-    return rows.length >= MAX_BUSY_PASSES * PASS.count || bytes >= MAX_BUSY_PASSES * PASS.bytes;
+    return rows.length >= MAX_BUSY_PASSES * PAGE.count || bytes >= MAX_BUSY_PASSES * PAGE.bytes;
   }
 
   /** Publishes the rows of one queue. The next pass after that settles them. */

@@ -6,6 +6,7 @@ import {
   type Checkpoint,
   errorMessage,
   type IdCheck,
+  isInternalLog,
   type LogEntry,
   type LogUsage,
   type Payload,
@@ -20,6 +21,7 @@ import type { AppendCall } from './append-calls.js';
 import type { PolledEntries } from './polled-entries.js';
 import type { RowLocks } from './row-locks.js';
 import type { SharedTransactions } from './shared-transactions.js';
+import { unlessStaged } from './staged-ahead.js';
 import type { StagedFloor } from './staged-floor.js';
 import type { StagedRows } from './staged-rows.js';
 
@@ -37,6 +39,8 @@ export interface LogContext {
   /** By topic, the rows of `staged` that this node is publishing. */
   readonly staged: Map<string, StagedRows>;
   readonly stagedFloor: StagedFloor;
+  /** Publishes a topic's rows of `staged` up to an id. Undefined for an engine without a broker. */
+  publishAhead?: (log: PostgresTopicLog, lastId: number) => Promise<void>;
 }
 
 /** One end of a log. The position is the size of all entries before the offset. */
@@ -45,6 +49,10 @@ export interface Mark {
   readonly position: number;
   /** Of the entry before the offset, if it is known. */
   readonly checksum?: number | undefined;
+}
+
+interface Stored extends Pick<AppendCall, 'checksums'> {
+  readonly row: Row;
 }
 
 /** The most that one transaction deletes. */
@@ -100,7 +108,16 @@ export class PostgresTopicLog implements TopicLog {
   }
 
   /** A payload that fails the id check is not stored, so the log has no void entries. */
-  async append(payloads: readonly Payload[], idCheck?: IdCheck): Promise<AppendOutcome> {
+  append(payloads: readonly Payload[], idCheck?: IdCheck): Promise<AppendOutcome> {
+    return this.appendWith(this.context.staged.get(this.topic), payloads, idCheck);
+  }
+
+  /** @param stagedRows the rows of `staged` that the payloads may replace */
+  async appendWith(
+    stagedRows: StagedRows | undefined,
+    payloads: readonly Payload[],
+    idCheck?: IdCheck,
+  ): Promise<AppendOutcome> {
     try {
       const voided = new Set<number>();
       const seen = new Set<string>();
@@ -112,21 +129,10 @@ export class PostgresTopicLog implements TopicLog {
         else [sent[sent.length], ids[ids.length]] = [index, id];
       }
       const knownEnd = this.nextOffset;
-      let checksums: readonly (number | undefined)[] = [];
       const entries = { payloads: sent.map((index) => payloads[index] as Payload), ids, checkedTo: idCheck?.checkedTo };
-      const store = async (staged?: NewEntries['staged']): Promise<Row> => {
-        const { database, locks, appends } = this.context;
-        const { id: topicId, isContended: releasesEarly } = this;
-        const statement = appendStatement(topicId, { ...entries, staged });
-        checksums = statement.checksums;
-        const { bytes } = statement;
-        const alone = releasesEarly ? withEarlyRelease(database.options.schema, topicId, statement) : [statement];
-        // The deletion of staged rows can wait for a lock, which a shared transaction must not.
-        if (staged !== undefined) return (await locks.run({ topicId }, alone, bytes))[0] as Row;
-        return appends.run({ ...entries, topicId, bytes, alone, checksums, releasesEarly });
-      };
-      const stagedRows = this.context.staged.get(this.topic);
-      const [start, position, raced] = await (stagedRows?.append(ids, store) ?? store());
+      const store = (staged?: NewEntries['staged']): Promise<Stored> => this.store({ ...entries, staged });
+      const { row, checksums } = await (stagedRows?.append(ids, store) ?? store());
+      const [start, position, raced] = row;
       // A snapshot of a whole machine brings back old data with the same incarnation.
       if (Number(start) < knownEnd) this.context.lost(`messages of topic ${this.topic}`);
       for (const place of raced?.match(/\d+/g) ?? []) voided.add(sent[Number(place) - 1] as number);
@@ -216,6 +222,32 @@ export class PostgresTopicLog implements TopicLog {
     const nextOffset = Number(offset);
     if (nextOffset > this.nextOffset) await this.refresh();
     return typeof state === 'string' ? { nextOffset, state: Buffer.from(state, 'hex') } : { nextOffset };
+  }
+
+  /** Stores the entries after the topic's committed rows of `staged`. */
+  private async store(entries: NewEntries): Promise<Stored> {
+    const { publishAhead, stagedFloor } = this.context;
+    const hasDirect = entries.staged?.includes(undefined) ?? true;
+    if (publishAhead === undefined || !hasDirect || isInternalLog(this.topic)) return this.send(entries);
+    const stored = await this.send(entries, stagedFloor.id);
+    const [start, lastStagedId] = stored.row;
+    if (start !== null) return stored;
+    await publishAhead(this, Number(lastStagedId));
+    // Rows that have committed meanwhile are no earlier than this call, and could keep it waiting forever.
+    return this.send(entries);
+  }
+
+  /** @param stagedFloor see {@link AppendCall} */
+  private async send(entries: NewEntries, stagedFloor?: number): Promise<Stored> {
+    const { database, locks, appends } = this.context;
+    const { id: topicId, topic, isContended: releasesEarly } = this;
+    const { bytes, checksums, ...append } = appendStatement(topicId, entries);
+    const statement = stagedFloor === undefined ? append : unlessStaged(append, topic, stagedFloor);
+    const alone = releasesEarly ? withEarlyRelease(database.options.schema, topicId, statement) : [statement];
+    // The deletion of staged rows can wait for a lock, which a shared transaction must not.
+    if (entries.staged !== undefined) return { row: (await locks.run({ topicId }, alone, bytes))[0] as Row, checksums };
+    const row = await appends.run({ ...entries, topicId, bytes, alone, checksums, releasesEarly, stagedFloor });
+    return { row, checksums };
   }
 
   private assertNotTrimmed(offset: number): void {

@@ -2,6 +2,20 @@ import { ErrorCode, MmmqError } from '../../core/index.js';
 
 type Ids = readonly (string | undefined)[];
 
+/** The most that one read of `staged` returns. */
+export const PAGE: { readonly count: number; readonly bytes: number } = { count: 1000, bytes: 8 * 1024 * 1024 };
+/** The messages of one queue keep their order. A topic's delayed messages have a queue of their own. */
+export const QUEUE = "concat(topic, CASE WHEN is_delayed THEN ' (delayed)' END)";
+
+/** A query for the first rows of `staged` that meet an SQL condition. */
+export function firstPageOf(condition: string): string {
+  return `SELECT id, queue, topic, is_delayed, encode(body, 'hex') FROM (
+    SELECT *, sum(octet_length(body)) OVER (ORDER BY id) - octet_length(body) AS earlier_bytes FROM (
+      SELECT id, ${QUEUE} AS queue, topic, is_delayed, body FROM staged
+      WHERE ${condition} ORDER BY id LIMIT ${PAGE.count}) first_rows
+  ) sized WHERE earlier_bytes < ${PAGE.bytes} ORDER BY id`;
+}
+
 /** The rows of `staged` that one pass is publishing to one topic. They may need several appends. */
 export class StagedRows {
   /** By message id. */
