@@ -1,10 +1,10 @@
 import { ErrorCode, MmmqError } from '../../core/index.js';
-import { Coalescer, endsWithin, monotonicMs, pause } from '../async/index.js';
+import { Coalescer, endsWithin, inBackground, monotonicMs, pause } from '../async/index.js';
 
 /** A restored copy has the same names and rows as its original, but its server has started at another time. */
 export const THIS_SERVER = `pg_catalog.concat(pg_catalog.current_database(), '/',
   (pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time()) * 1000000)::pg_catalog.int8)`;
-/** Behind a pooler, the waiting transactions may hold all connections. One must give up before the query can run. */
+/** Behind a pooler, the waiting transactions may hold all connections. They must give up before the query can run. */
 const CONFIRM_MS = 2_000;
 /** After a restart, the application may have connected again a moment before the node. */
 const RETRY_MS = 50;
@@ -22,12 +22,15 @@ export class OtherServerError extends Error {
 export class KnownServer {
   readonly #reads: Coalescer<void, void>;
   #value: string | undefined;
+  /** Until then, or until a read succeeds, no transaction waits for a read. */
+  #rejectsUntilMs = 0;
 
   /** @param query runs on a connection of the node */
   constructor(query: (text: string) => Promise<readonly (readonly unknown[])[]>) {
     this.#reads = new Coalescer(async () => {
-      const [row] = await query(`SELECT ${THIS_SERVER}`);
+      const [row] = await inBackground(() => query(`SELECT ${THIS_SERVER}`));
       this.#value = row?.[0] as string;
+      this.#rejectsUntilMs = 0;
     });
   }
 
@@ -41,14 +44,21 @@ export class KnownServer {
     return this.#value ?? this.current();
   }
 
-  /** @throws {MmmqError} IO */
-  async current(): Promise<string> {
+  /**
+   * @param outdated the value that a transaction did not have. Any newer one is returned without a read.
+   * @throws {MmmqError} IO
+   */
+  async current(outdated?: string): Promise<string> {
     const endMs = monotonicMs() + CONFIRM_MS;
-    while (monotonicMs() < endMs) {
+    while (this.#value === outdated && monotonicMs() < endMs && monotonicMs() >= this.#rejectsUntilMs) {
       const isRead = await endsWithin(this.#reads.run(), endMs - monotonicMs()).catch(() => false);
       if (isRead) return this.#value as string;
       await pause(RETRY_MS);
     }
+    if (this.#value !== outdated) return this.#value as string;
+    // A pooler serves its clients in order. If each transaction before our query waited too, that would time out.
+    this.#rejectsUntilMs = monotonicMs() + CONFIRM_MS;
+    void this.refresh();
     throw new MmmqError(
       ErrorCode.IO,
       "cannot check that this transaction is on the right server, because mmmq's own connections do not respond; " +

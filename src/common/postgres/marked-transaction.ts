@@ -78,11 +78,12 @@ export class MarkedTransaction {
       await this.#send(statementOf, values, FAIL);
       return;
     }
-    if ((await this.#send(statementOf, values, 'false', await server?.last())) !== 0) return;
+    const expected = await server?.last();
+    if ((await this.#send(statementOf, values, 'false', expected)) !== 0) return;
     if (server === undefined) throw new Error(CALL_OUTLIVED);
     await this.#assertMarked();
     // The server is not the expected one, but the node's own may have restarted too.
-    if ((await this.#send(statementOf, values, 'false', await server.current())) !== 0) return;
+    if ((await this.#send(statementOf, values, 'false', await server.current(expected))) !== 0) return;
     await this.#assertMarked();
     throw new OtherServerError();
   }

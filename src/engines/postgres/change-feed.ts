@@ -22,6 +22,8 @@ export interface FeedListener {
   messagesStaged(): void;
   /** The server has restarted, failed over or been restored, so commits that this node has seen may be gone. */
   serverChanged(): void;
+  /** A poll has succeeded. */
+  polled(): void;
   /** Whether this node waits for no message. */
   isResting(): boolean;
 }
@@ -161,6 +163,7 @@ export class ChangeFeed implements LogContext {
     this.control.catchUp(since, Number(controlVersion), rows.filter(([kind]) => kind === 'control').map(changeOf));
     if (claimsVersion !== this.claimsVersion) this.listener.claimsChanged();
     this.claimsVersion = claimsVersion;
+    this.listener.polled();
     if (staged !== null) {
       this.stagedFloor.onWaiting(Number(staged));
       this.listener.messagesStaged();

@@ -59,6 +59,7 @@ export class PostgresEngine implements Engine {
       },
       claimsChanged: () => this.coordinator.claimsChanged(),
       messagesStaged: () => this.staging.messagesStaged(),
+      polled: () => this.staging.followServer(),
       serverChanged: () => this.coordinator.session.end(),
       isResting: () => !this.hasReaders && this.coordinator.isResting,
     });

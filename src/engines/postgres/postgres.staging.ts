@@ -102,7 +102,6 @@ export class PostgresStaging implements Staging {
         RETURNING 1)
       SELECT 1 AS n FROM inserted LIMIT 1`;
     const marked = new MarkedTransaction(transaction);
-    this.followServer();
     // A schema may be asynchronous, so the mark comes first.
     const messages = await validated().finally(() => marked.idle());
     if (messages.length === 0) return;
@@ -122,7 +121,6 @@ export class PostgresStaging implements Staging {
       },
     });
     this.loop.start();
-    this.followServer();
     return { leave: () => this.stop() };
   }
 
@@ -191,8 +189,10 @@ export class PostgresStaging implements Staging {
     this.membership = undefined;
   }
 
-  private followServer(): void {
-    const { incarnation } = this.context.database;
+  /** Reads the server at startup and after a restart, so that no transaction has to wait for that. */
+  followServer(): void {
+    const { incarnation, outage } = this.context.database;
+    if (outage !== undefined) return;
     if (incarnation !== this.incarnation) void this.server.refresh();
     this.incarnation = incarnation;
   }
