@@ -15,6 +15,7 @@ import { childrenLinkOf } from './intake-links.js';
 import { type JobDatabase, mayHaveCommitted } from './job-database.js';
 import { escaped, keyOf } from './row.codec.js';
 import { type GivenCall, prepareCall, type PreparedCall } from './stored-call.js';
+import { grantsToAdd, grantsToComplete } from './transaction-grants.js';
 
 /** The SQLSTATEs of `job_add` and `job_complete_checked`. */
 const OTHER_DATABASE = 'MQ002';
@@ -52,7 +53,7 @@ export class IntakeWriter {
     const prepared = prepareCall(call, this.database);
     const parents = JSON.stringify(Object.fromEntries(prepared.parentLinks.map((link) => [link, true])));
     const values = [identity, ...valuesOf(prepared), parents];
-    await this.#runIn(transaction, 'add jobs', 'job_add_dated($1, $2, $3, $4)', values);
+    await this.#runIn(transaction, 'add jobs', 'job_add_dated($1, $2, $3, $4)', values, grantsToAdd);
     return prepared;
   }
 
@@ -69,6 +70,7 @@ export class IntakeWriter {
       `complete job ${id}`,
       'job_complete_checked($1, $2, $3, $4, $5, $6, $7, $8)',
       values,
+      grantsToComplete,
     );
   }
 
@@ -98,7 +100,13 @@ export class IntakeWriter {
     return row?.[0] as string;
   }
 
-  async #runIn(transaction: MarkedTransaction, what: string, call: string, values: readonly string[]): Promise<void> {
+  async #runIn(
+    transaction: MarkedTransaction,
+    what: string,
+    call: string,
+    values: readonly string[],
+    grantsOf: (schema: string) => string[],
+  ): Promise<void> {
     const { database } = this;
     const { schema } = database.database.options;
     try {
@@ -106,7 +114,7 @@ export class IntakeWriter {
     } catch (error) {
       // The schema may have been created again since this node has read its identity.
       if (serverErrorOf(error).sqlState === OTHER_DATABASE) database.reopen();
-      const problem = problemOf(error, schema, database.database.name);
+      const problem = problemOf(error, schema, database.database.name, grantsOf(schema));
       // Other errors stay unchanged, because the application may retry on a serialization failure or a deadlock.
       if (problem === undefined) throw error;
       const [code, reason] = problem;
@@ -120,7 +128,12 @@ function valuesOf({ keys, stored }: PreparedCall): [keys: string, call: string] 
   return [JSON.stringify(keys), stringify(stored)];
 }
 
-function problemOf(error: unknown, schema: string, name: string): [code: ErrorCode, reason: string] | undefined {
+function problemOf(
+  error: unknown,
+  schema: string,
+  name: string,
+  grants: readonly string[],
+): [code: ErrorCode, reason: string] | undefined {
   const missing = missingTransaction(error);
   if (missing !== undefined) return [ErrorCode.INVALID_VALUE, missing];
   switch (error instanceof OtherServerError ? OTHER_DATABASE : serverErrorOf(error).sqlState) {
@@ -139,8 +152,7 @@ function problemOf(error: unknown, schema: string, name: string): [code: ErrorCo
     case SqlState.NO_PERMISSION:
       return [
         ErrorCode.INVALID_VALUE,
-        `its role lacks a permission; GRANT USAGE ON SCHEMA "${schema}", and SELECT, INSERT, UPDATE ON ALL TABLES IN ` +
-          `SCHEMA "${schema}" to it`,
+        `its role lacks a permission; run: ${grants.map((grant) => `GRANT ${grant} TO <role>`).join('; ')}`,
       ];
     case ATTEMPT_ENDED:
       return [ErrorCode.FENCED, 'this attempt has lost its lock, so another one may be running; roll back'];

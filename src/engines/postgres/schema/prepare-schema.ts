@@ -149,7 +149,11 @@ export function grantsOf(schema: string, user: string): string {
 
 export function deniedError(database: Database, user: string, grant: string): MmmqError {
   const { schema } = database.options;
-  return unusable(database, `denies ${user} a permission for schema ${schema}; as an administrator, run: ${grant}`);
+  const caution = "mmmq's role can read all events and jobs, so it must not be one that is limited to a tenant";
+  return unusable(
+    database,
+    `denies ${user} a permission for schema ${schema}; ${caution}; as an administrator, run: ${grant}`,
+  );
 }
 
 function connectionRemedy(reason: string, url: string, waitOption: string | undefined): string {
