@@ -17,6 +17,9 @@ const OPTIONAL_PEERS = ['ajv@8', 'ajv-formats@3', 'class-validator', 'class-tran
 /** Nest 10 keeps BullMQ 5, as an application that has not upgraded. BullMQ 6 does not install ioredis. */
 const queuePackages = (major: number) => (major === 10 ? ['bullmq@5'] : ['bullmq@6', `@nestjs/bullmq@${major}`]);
 
+const ordinaryPackages = (major: number) =>
+  major < 12 ? ['@nestjs/schedule@6'] : ['@nestjs/schedule@12', '@nestjs/platform-node@12'];
+
 /** What the application's main.ts prints. */
 export const MAIN_OUTPUT = {
   journal: ['Order 7 from order.created', 'closed'],
@@ -44,7 +47,7 @@ export class NestApplication {
     if (major === 10) await edit(join(dir, 'test/app.e2e-spec.ts'), 'import request', 'import * as request');
     const app = new NestApplication(dir, databaseUrl);
     const packages = [...(major < 12 ? OLDER_PEERS : []), ...OPTIONAL_PEERS, `@nestjs/platform-fastify@${major}`];
-    packages.push(...queuePackages(major));
+    packages.push(...queuePackages(major), ...ordinaryPackages(major));
     await app.add([tarball, ...packages]);
     return app;
   }
@@ -87,6 +90,16 @@ export class NestApplication {
     await writeFile(join(app.dir, 'package.json'), JSON.stringify({ type }));
     await app.run(['npx', 'tsc', '--rootDir', 'src']);
     return app;
+  }
+
+  /**
+   * Compiles an application that was not written for mmmq, in a subfolder that shares the installed packages.
+   * @returns the path of its program
+   */
+  async compileOrdinary(): Promise<string> {
+    const app = new NestApplication(join(this.dir, '.ordinary'), this.databaseUrl);
+    await cp(join(FIXTURES, 'ordinary'), app.dir, { recursive: true });
+    return app.compileWithSwc();
   }
 
   /** Compiles src/ to CommonJS in swc/, with the options of `nest build --builder swc`. */

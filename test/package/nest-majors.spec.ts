@@ -16,7 +16,7 @@ import { INSTALL_TIMEOUT_MS, MAIN_OUTPUT, NestApplication, OLDER_PEERS } from '.
 const NODES = [process.execPath, process.env['MMMQ_TEST_SECOND_NODE'] ?? '']
   .filter((node) => node !== '')
   .map((node) => ({ node, version: execFileSync(node, ['-p', 'process.versions.node'], { encoding: 'utf8' }).trim() }));
-const TESTS_IN_APPLICATION = 18;
+const TESTS_IN_APPLICATION = 23;
 const TEST_E2E = ['npm', 'run', 'test:e2e', '--', '--testTimeout=60000'];
 /** The memory limit makes Jest use workers even for quick tests. */
 const JEST_IN_WORKERS = ['--rootDir=dist', '--maxWorkers=2', '--workerIdleMemoryLimit=1GB', '--testTimeout=60000'];
@@ -30,6 +30,11 @@ const SHOP_OUTPUT = {
   failures: [{ kind: 'job', queue: 'mail', id: 'ann', attempt: 1, isLastAttempt: false }],
   completed: ['ann'],
 };
+
+/** What docs/reference/footprint.md lists for an application without jobs. */
+const WRAPPED = ['BeforeShutdown', 'Bootstrap', 'Destroy', 'Init', 'Shutdown'].map(
+  (hook) => `NestApplicationContext.call${hook}Hook`,
+);
 
 /** Packages that Nest and Express load only if they are installed. Every bundle of a Nest application lists them. */
 const NOT_BUNDLED = ['@nestjs/microservices', '@nestjs/websockets'];
@@ -112,6 +117,35 @@ describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major)
       }
     });
   }
+
+  describe('that was not written for mmmq', () => {
+    const platforms = ['Express', 'Fastify', ...(major < 12 ? [] : ['Node'])];
+    let main: string;
+    let alone: unknown;
+
+    /** Also fails if the process does not exit by itself, or prints a warning. */
+    async function observe(place: string) {
+      const { stdout, stderr } = await app.run(['node', main, place, ...platforms], { cwd: await newDirectory() });
+      expect(stderr).toBe('');
+      return JSON.parse(stdout);
+    }
+
+    beforeAll(async () => {
+      main = await app.compileOrdinary();
+      alone = (await observe('none')).shop;
+    });
+
+    it.each(['first', 'last'])('observes no change with mmmq as its %s import', async (place) => {
+      const working = { cronJobs: ['refresh', 'warm'], journal: expect.arrayContaining(['Prices price.*']) };
+      expect(alone).toMatchObject(platforms.map(() => working));
+      expect(await observe(place)).toEqual({
+        shop: alone,
+        statuses: platforms.map(() => [200, 200]),
+        patchesOnImport: [],
+        patches: WRAPPED,
+      });
+    });
+  });
 
   it('compiles with tsc and runs', async () => {
     await app.run(['npx', 'tsc']);

@@ -16,6 +16,7 @@ import { AppModule, PORT } from '../src/app.module';
 import { Journal } from '../src/orders';
 import { ShopModule } from '../src/shop.module';
 import { useOtherSubpaths } from '../src/subpaths';
+import { testDoubles } from './doubles';
 
 const ADAPTERS: [string, () => AbstractHttpAdapter][] = [
   ['Express', () => new ExpressAdapter()],
@@ -120,3 +121,5 @@ it('can load an optional package that is an ES module', async () => {
   expect(await migrateOutbox(process.env['DATABASE_URL'] ?? '', schema)).toContain('0001_outbox');
   expect(await migrateInbox(process.env['DATABASE_URL'] ?? '', schema)).toContain('0001_inbox');
 });
+
+describe('an application with test doubles', testDoubles);
