@@ -37,12 +37,15 @@ class Orders {
 }
 
 let app: TestingModule;
+let errors: string[];
 
 afterEach(() => app.close());
 
 async function start({ imports = [MmmqModule.forRoot()], providers = [] }: ModuleMetadata, emitter?: object) {
   const builder = withMemoryStorage(Test.createTestingModule({ imports, providers: [Orders, ...providers] }));
   if (emitter !== undefined) builder.overrideProvider(EventEmitter2).useValue(emitter);
+  errors = [];
+  builder.setLogger({ log: () => undefined, warn: () => undefined, error: (line) => errors.push(line) });
   app = await builder.compile();
   await app.init();
   return app.get(Orders);
@@ -95,13 +98,14 @@ describe('without EventEmitterModule', () => {
   });
 
   it.each([
-    ['a mock', { emit: () => true }],
-    ['a mock that fails the loader', { on: null, removeAllListeners: () => undefined }],
-  ])('delivery works with %s', async (_name, mock) => {
+    ['a mock', { emit: () => true }, []],
+    ['a mock that fails the loader', { on: null, removeAllListeners: () => undefined }, [/cannot subscribe/]],
+  ])('delivery works with %s', async (_name, mock, logged) => {
     const { heard } = await start({}, mock);
     await deliver();
 
     expect(heard).toEqual(['message']);
+    expect(errors).toEqual(logged.map((pattern) => expect.stringMatching(pattern)));
   });
 
   it("a dispatcher's override sees each topic once, also after the emitter is cleared", async () => {

@@ -1,9 +1,10 @@
-import { type DynamicModule, type InjectionToken, Module, type Provider, type Type } from '@nestjs/common';
+import { type DynamicModule, type InjectionToken, Logger, Module, type Provider, type Type } from '@nestjs/common';
 import { ModuleRef, ModulesContainer } from '@nestjs/core';
 import { EventEmitter2, EventEmitterModule, EventEmitterReadinessWatcher } from '@nestjs/event-emitter';
-import { ignore } from '../../common/async/index.js';
 import { injected, moduleRefOf } from '../../common/injection/index.js';
 import { modulesWith } from '../../common/lifecycle/index.js';
+import { SafeLogger } from '../../common/telemetry/index.js';
+import { errorMessage } from '../../core/index.js';
 
 /** Each dispatcher of `DispatcherModule` listens, and by default an emitter warns of a leak above ten listeners. */
 const MAX_LISTENERS = 1_000;
@@ -15,6 +16,7 @@ type Factory = (modules: ModulesContainer, own: ModuleRef) => Promise<unknown>;
 @Module({})
 class MmmqEmitterModule {}
 
+const logger = new SafeLogger(new Logger('Event'));
 const stock = EventEmitterModule.forRoot();
 
 /**
@@ -46,10 +48,12 @@ async function emitterOf(modules: ModulesContainer): Promise<EventEmitter2> {
 
 async function watcherOf(modules: ModulesContainer): Promise<EventEmitterReadinessWatcher> {
   const owner = ownerOf(modules, EventEmitterReadinessWatcher);
-  if (owner !== undefined) return injected(owner, EventEmitterReadinessWatcher);
-  const watcher = new EventEmitterReadinessWatcher();
-  // A loader that fails rejects this promise. Unhandled, that would end the process.
-  watcher.waitUntilReady().catch(ignore);
+  const watcher: EventEmitterReadinessWatcher =
+    owner === undefined ? new EventEmitterReadinessWatcher() : await injected(owner, EventEmitterReadinessWatcher);
+  // This promise is the only sign of a loader that has failed.
+  watcher
+    .waitUntilReady()
+    .catch((error: unknown) => logger.error(`cannot subscribe the @OnEvent methods: ${errorMessage(error)}`));
   return watcher;
 }
 
