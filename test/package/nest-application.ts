@@ -24,6 +24,12 @@ const ordinaryPackages = (major: number) =>
 export const MAIN_OUTPUT = {
   journal: ['Order 7 from order.created', 'closed'],
   shop: ['listener: no card for order 8', 'closed'],
+  durable: {
+    emitter: ['startup', 'emitAsync', 'shutdown', 'startup'],
+    cqrs: ['publish', 'publishAll', 'commit'],
+    inMemory: ['saga', 'publishAll', 'commit', 'private'],
+    failures: ['args[0].extra'],
+  },
   depth: 1,
   offset: 0,
   rows: [{ one: 1 }],
@@ -47,7 +53,7 @@ export class NestApplication {
     if (major === 10) await edit(join(dir, 'test/app.e2e-spec.ts'), 'import request', 'import * as request');
     const app = new NestApplication(dir, databaseUrl);
     const packages = [...(major < 12 ? OLDER_PEERS : []), ...OPTIONAL_PEERS, `@nestjs/platform-fastify@${major}`];
-    packages.push(...queuePackages(major), ...ordinaryPackages(major));
+    packages.push(...queuePackages(major), ...ordinaryPackages(major), `@nestjs/cqrs@${major}`);
     await app.add([tarball, ...packages]);
     return app;
   }
@@ -61,7 +67,7 @@ export class NestApplication {
     return app;
   }
 
-  private async add(packages: readonly string[]): Promise<void> {
+  async add(packages: readonly string[]): Promise<void> {
     await this.run(['npm', 'install', '--prefer-offline', '--ignore-scripts', '--no-audit', ...packages], {
       timeoutMs: INSTALL_TIMEOUT_MS,
     });

@@ -16,7 +16,7 @@ import { INSTALL_TIMEOUT_MS, MAIN_OUTPUT, NestApplication, OLDER_PEERS } from '.
 const NODES = [process.execPath, process.env['MMMQ_TEST_SECOND_NODE'] ?? '']
   .filter((node) => node !== '')
   .map((node) => ({ node, version: execFileSync(node, ['-p', 'process.versions.node'], { encoding: 'utf8' }).trim() }));
-const TESTS_IN_APPLICATION = 23;
+const TESTS_IN_APPLICATION = 24;
 const TEST_E2E = ['npm', 'run', 'test:e2e', '--', '--testTimeout=60000'];
 /** The memory limit makes Jest use workers even for quick tests. */
 const JEST_IN_WORKERS = ['--rootDir=dist', '--maxWorkers=2', '--workerIdleMemoryLimit=1GB', '--testTimeout=60000'];
@@ -224,6 +224,16 @@ describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major)
         require('@nestjs/core').NestFactory.createApplicationContext(MmmqModule.forRoot({ jobs: true }));`;
       await expect(app.run(['node', '-e', program])).rejects.toThrow(/needs BullMQ 6.*run "npm install bullmq@6/);
     });
+
+  if (major === 10)
+    it(
+      'runs with the oldest @nestjs/event-emitter',
+      async () => {
+        await app.add(['@nestjs/event-emitter@2.1.0']);
+        expect(JSON.parse((await app.run(['node', 'dist/src/main.js'])).stdout)).toEqual(MAIN_OUTPUT);
+      },
+      INSTALL_TIMEOUT_MS,
+    );
 
   if (major === 11)
     it('gets one copy of each class from require and import', async () => {

@@ -2,6 +2,7 @@ import { NestFactory } from '@nestjs/core';
 import { BrokerExpressAdapter } from 'mmmq/express';
 import { Producer } from 'mmmq/producer';
 import { AppModule, PORT } from './app.module';
+import { useDurableHandlers } from './durable-handlers';
 import { Journal } from './orders';
 import { ShopModule } from './shop.module';
 import { useOtherSubpaths } from './subpaths';
@@ -23,7 +24,8 @@ async function bootstrap(): Promise<void> {
   await app.get(Producer).produce('order.created', { id: 7 });
   await journal.written('Order 7 from order.created');
   await app.close();
-  console.log(JSON.stringify({ journal: journal.lines, shop: await runShop(), ...(await useOtherSubpaths()) }));
+  const [shop, durable] = [await runShop(), await useDurableHandlers()];
+  console.log(JSON.stringify({ journal: journal.lines, shop, durable, ...(await useOtherSubpaths()) }));
 }
 
 void bootstrap();
