@@ -11,6 +11,7 @@ import {
   STARTUP_CHECK,
 } from '../common/options/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
+import { DURABLE_HANDLERS } from '../core/index.js';
 import { DurableHandlers } from '../durable/index.js';
 import { LOCAL_SETTINGS, localOf, type LocalSettings } from '../local/index.js';
 import { withFactoryOptions } from './async-options.js';
@@ -66,7 +67,7 @@ export class MmmqModule {
 
 const local: FactoryProvider<LocalSettings> = {
   provide: LOCAL_SETTINGS,
-  inject: [MMMQ_SETTINGS, ErrorReporter, DurableHandlers],
+  inject: [MMMQ_SETTINGS, ErrorReporter, DURABLE_HANDLERS],
   useFactory: ({ local: given, onError }: MmmqSettings, reporter: ErrorReporter, durable: DurableHandlers) => {
     const settings = { ...given, listenerDefaults: durable.deliveries };
     if (onError === undefined) return settings;
@@ -82,14 +83,14 @@ const local: FactoryProvider<LocalSettings> = {
 };
 
 const durableHandlers: FactoryProvider<DurableHandlers> = {
-  provide: DurableHandlers,
+  provide: DURABLE_HANDLERS,
   inject: [ModulesContainer, ModuleRef],
   useFactory: (modules: ModulesContainer, moduleRef: ModuleRef) => new DurableHandlers(modules, moduleRef),
 };
 
 const processors: FactoryProvider<() => Promise<void>> = {
   provide: STARTUP_CHECK,
-  inject: [ModulesContainer, MMMQ_SETTINGS, DurableHandlers],
+  inject: [ModulesContainer, MMMQ_SETTINGS, DURABLE_HANDLERS],
   useFactory: (modules: ModulesContainer, settings: MmmqSettings, durable: DurableHandlers) => () => {
     prepareProcessors(modules, settings);
     if (settings.storeWarning !== undefined) new SafeLogger(new Logger('MmmqModule')).warn(settings.storeWarning);
@@ -119,7 +120,7 @@ function mmmqOf(
     module: MmmqSettingsModule,
     imports,
     providers: [check, checked, ...errorProviders, durableHandlers],
-    exports: [MMMQ_SETTINGS, ErrorReporter, DurableHandlers],
+    exports: [MMMQ_SETTINGS, ErrorReporter, DURABLE_HANDLERS],
   });
   const events = { path, decorators, imports: [settings] };
   return {

@@ -159,4 +159,4 @@ export {
 } from './joined-calls.js';
 export { trackTransactions, withTransaction } from './tracked-transactions.js';
 export { TransactionScope } from './transaction-scope.js';
-export { LISTENER_DECLARATIONS, LISTENER_RECEIVER } from './listener-marks.js';
+export { DURABLE_DECLARATIONS, DURABLE_HANDLERS, LISTENER_DECLARATIONS, LISTENER_RECEIVER } from './listener-marks.js';

@@ -5,3 +5,9 @@ export const LISTENER_DECLARATIONS = Symbol.for('mmmq.message-listener.declarati
 
 /** The injection token that each module which calls listeners provides. */
 export const LISTENER_RECEIVER = Symbol.for('mmmq.message-listener.receiver');
+
+/** The key of the metadata on a prototype that has durable handlers. */
+export const DURABLE_DECLARATIONS = Symbol.for('mmmq.durable-handler.declarations');
+
+/** The injection token of what runs the durable handlers. */
+export const DURABLE_HANDLERS = Symbol.for('mmmq.durable-handlers');

@@ -1,7 +1,7 @@
 import 'reflect-metadata';
 import type { OptionRules } from '../common/options/index.js';
 import { listenerNameProblem } from '../consumer/index.js';
-import { InvalidValueError } from '../core/index.js';
+import { DURABLE_DECLARATIONS, InvalidValueError } from '../core/index.js';
 
 /** What one decorator says about a method. Each decorator adds its own fields. */
 export interface HandlerDeclaration {
@@ -9,9 +9,6 @@ export interface HandlerDeclaration {
   readonly decorator: string;
   readonly name: string;
 }
-
-/** Registered, because both builds may be loaded. */
-const DURABLE_DECLARATIONS = Symbol.for('mmmq.durable-handler.declarations');
 
 type ByMethod = ReadonlyMap<string, readonly HandlerDeclaration[]>;
 

@@ -12,8 +12,15 @@ import { type Clock, systemClock } from '../common/async/index.js';
 import { Layer, Lifecycle } from '../common/lifecycle/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 import { BROADCASTS } from '../consumer/index.js';
-import { ENGINE, type Engine, ErrorCode, MmmqError, settingsError, stagingOf } from '../core/index.js';
-import { DurableHandlers } from '../durable/index.js';
+import {
+  DURABLE_HANDLERS,
+  ENGINE,
+  type Engine,
+  ErrorCode,
+  MmmqError,
+  settingsError,
+  stagingOf,
+} from '../core/index.js';
 import { MemoryEngine } from '../engines/memory/index.js';
 import type { Broadcasts } from '../in-process/index.js';
 import { holdTestMemory } from '../queues/connection/index.js';
@@ -187,7 +194,7 @@ function unfinishedBroadcastOf(app: INestApplicationContext): readonly Undeliver
 
 /** A test cannot await the `emit` of the code that it calls. */
 function emitsOf(app: INestApplicationContext): readonly Undelivered[] {
-  const { pendingWrites = 0 } = providerOf(app, DurableHandlers) ?? {};
+  const { pendingWrites = 0 } = providerOf<{ pendingWrites: number }>(app, DURABLE_HANDLERS) ?? {};
   return pendingWrites === 0 ? [] : [{ description: 'an emitted event is not stored yet', isBackingOff: false }];
 }
 

@@ -35,6 +35,7 @@ const UNUSED_FOLDERS = [
   'broker/settings/standalone',
   'bullmq',
   'claim-check',
+  'durable/payload',
   'engines/kafka',
   'engines/postgres',
   'inbox',

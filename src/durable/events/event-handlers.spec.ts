@@ -16,6 +16,7 @@ import {
   Producer,
   TopicQueueService,
 } from '../../index.js';
+import { LocalModule } from '../../local/index.js';
 import { untilDelivered, withMemoryStorage } from '../../testing/index.js';
 
 class Placed {
@@ -219,6 +220,14 @@ describe('@DurableOnEvent', () => {
 
     expect(emitter.emitAsync).toHaveBeenCalledWith('order:placed', 1);
     expect(await delivered()).toEqual([[1]]);
+  });
+
+  it('warns that it never runs under LocalModule', async () => {
+    const logger = { log: jest.fn(), warn: jest.fn(), error: jest.fn() };
+    const builder = Test.createTestingModule({ imports: [LocalModule.forRoot()], providers: [Ledger] });
+    app = await withMemoryStorage(builder).setLogger(logger).compile();
+
+    expect(logger.warn.mock.calls.join()).toContain('the durable handlers of Ledger never run');
   });
 
   it.each([DurableOnEvent, MessageListener])('fails startup if another method has its name (%#)', async (Decorator) => {
