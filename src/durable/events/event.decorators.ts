@@ -13,8 +13,8 @@ export interface DurableOnEventOptions<Args extends readonly unknown[] = any[]> 
    */
   readonly name: string;
   /**
-   * Gets the event's arguments. Events with the same key are handled one at a time, in order. By default, and for an
-   * event without a key, calls run concurrently.
+   * Gets the event's arguments. Events with the same key are handled one at a time, in order. An event without a key
+   * waits for no other. Default none.
    */
   readonly key?: ((...args: Args) => string | number | bigint | null | undefined) | undefined;
   /** Further classes whose instances arrive with their methods, such as subclasses and nested ones. Default none. */
