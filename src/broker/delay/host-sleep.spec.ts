@@ -1,11 +1,16 @@
 import os from 'node:os';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { Logger } from '@nestjs/common';
+import { Test } from '@nestjs/testing';
 import { DelayNode } from '../../../test/support/delay-node.js';
 import { MemoryEngine } from '../../../test/support/memory-engine.js';
 import { until } from '../../../test/support/until.js';
 import { systemClock } from '../../common/async/index.js';
+import { MessageListener } from '../../consumer/index.js';
+import { LocalModule } from '../../local/index.js';
+import { Producer } from '../../producer/index.js';
 import { delayStartOf, jumpBetween } from '../../producer/timing.js';
+import { withMemoryStorage } from '../../testing/index.js';
 
 const HOUR_MS = 3_600_000;
 let node: DelayNode;
@@ -39,6 +44,33 @@ describe('eight hours', () => {
     await until(async () => (await node.messages()).length > 0);
     expect([await node.released(), await hoursLeft()]).toEqual([['a'], [2]]);
     expect(jumpBetween(start, delayStartOf(systemClock))).toBe(0);
+  });
+
+  it.each(['topic', 'key'] as const)('in which the host sleeps end a backoff, with the order %s', async (order) => {
+    let attempts = 0;
+    class Listeners {
+      @MessageListener('t', { name: 'failing' })
+      fail(): void {
+        attempts += 1;
+        throw new Error('not yet');
+      }
+    }
+    const sleeps = jest.spyOn(systemClock, 'sleep');
+    const local = LocalModule.forRoot({ delivery: { order, backoff: { initialMs: HOUR_MS, maxMs: HOUR_MS } } });
+    const app = await withMemoryStorage(
+      Test.createTestingModule({ imports: [local], providers: [Listeners] }),
+    ).compile();
+    await app.init();
+    try {
+      sleeps.mockClear();
+      await app.get(Producer).produce('t', {}, { key: 'k' });
+      await until(() => attempts === 1 && sleeps.mock.calls.some(([ms]) => ms > HOUR_MS / 2));
+      skip(8 * HOUR_MS, 8 * HOUR_MS);
+      await until(() => attempts > 1);
+      expect(attempts).toBe(2);
+    } finally {
+      await app.close();
+    }
   });
 
   it('by which the clock is set forward do not', async () => {
