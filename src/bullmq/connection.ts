@@ -1,6 +1,7 @@
 import * as bullmq from 'bullmq';
 import type { BackendFactory, IQueueBackend, QueueBaseOptions } from 'bullmq';
 import { assertLockReaches, ephemeralWarning, pm2WatchWarning } from '../common/file-system/index.js';
+import { processLogger } from '../common/telemetry/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { testMemory } from '../queues/connection/index.js';
 import { AttemptSupervisor } from './attempt-supervisor.js';
@@ -17,6 +18,7 @@ import { detachLoops } from './loop-context.js';
 import { MmmqBackend } from './mmmq.backend.js';
 import { wrapPlainAdds } from './plain-adds.js';
 import { Session } from './session.js';
+import { logUnheardErrors } from './unheard-errors.js';
 import type { OwnerOptions } from './working.backend.js';
 
 const DEFAULT_PREFIX = 'bull';
@@ -69,6 +71,7 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   if (isWorker && this !== undefined) prepareWorker(this as bullmq.Worker, options.connection);
   if (this !== undefined)
     options.connection.onClient?.({ owner: this as bullmq.QueueBase, isWorker, session, supervisor });
+  logUnheardErrors(this, name);
   return backend;
 };
 
@@ -80,7 +83,7 @@ function prepareWorker(worker: bullmq.Worker, { takesNoWork, onFailed }: MmmqCon
 
 function warnOfDirectory(dir: string, { warnIfEphemeral = true }: DirectoryConnection): void {
   const ephemeral = ephemeralWarning(dir, warnIfEphemeral, 'warnIfEphemeral of the connection to false');
-  for (const warning of [ephemeral, pm2WatchWarning(dir)]) if (warning !== undefined) console.warn(`[mmmq] ${warning}`);
+  for (const warning of [ephemeral, pm2WatchWarning(dir)]) if (warning !== undefined) processLogger.warn(warning);
 }
 
 /** The default factory that {@link mmmqConnection} installed last. */

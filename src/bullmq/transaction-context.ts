@@ -2,6 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { EventEmitter } from 'node:events';
 import * as bullmq from 'bullmq';
 import type { OutboxTransaction } from '../common/postgres/index.js';
+import { processLogger } from '../common/telemetry/index.js';
 import {
   ErrorCode,
   missedTransactionWarning,
@@ -80,7 +81,7 @@ export function warnOfMissedTransaction({ currentTransaction: current, caller }:
   if (current === undefined || caller?.joinsTransaction === true) return;
   if (warned.has(current) || !missesTransaction(current)) return;
   warned.add(current);
-  console.warn(`[mmmq] ${missedTransactionWarning('add', 'inTransaction(queue).add')}`);
+  processLogger.warn(missedTransactionWarning('add', 'inTransaction(queue).add'));
 }
 
 /**

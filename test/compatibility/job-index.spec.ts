@@ -1,6 +1,7 @@
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { processLogger } from '../../src/common/telemetry/index.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { copyFixture, JOB_ROW_RELEASES } from './fixture.js';
 import { expectJobsToContinue } from './stored-jobs.js';
@@ -16,7 +17,7 @@ let warnings: string[];
 beforeEach(() => {
   if (process.getBuiltinModule('node:sqlite') === undefined) throw new Error('this spec needs Node 24');
   warnings = [];
-  jest.spyOn(console, 'warn').mockImplementation((message: string) => void warnings.push(message));
+  jest.spyOn(processLogger, 'warn').mockImplementation((message: string) => void warnings.push(message));
 });
 afterEach(() => void jest.restoreAllMocks());
 

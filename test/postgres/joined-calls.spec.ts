@@ -325,7 +325,7 @@ describe('under LocalModule and mmmqConnection, a plain call', () => {
     await rolledBack(() => callAll('missed').then(() => callAll('missed')));
     expect(warnings()).toEqual([
       expect.stringMatching(/^produce was called inside a transaction.*MmmqModule.*withoutTransaction/),
-      expect.stringMatching(/^\[mmmq] add was called inside a transaction.*inTransaction\(queue\)/),
+      expect.stringMatching(/^add was called inside a transaction.*inTransaction\(queue\)/),
     ]);
     expect(await stored()).toEqual(namesOf('outside', 'intended', 'missed'));
   });

@@ -336,12 +336,14 @@ describe('the metrics', () => {
 });
 
 it('lists a suspected poison job among the problems until it has ended', async () => {
-  const warn = jest.spyOn(console, 'warn').mockReturnValue();
+  const warn = jest.spyOn(Logger.prototype, 'warn').mockReturnValue();
   await leaveSuspectIn((dir = await newDirectory()));
   await start();
   const problems = async () => (await request(url).get('/admin/v1/overview').set(AUTHORIZED)).body.problems;
   expect(await problems()).toContainEqual(expect.objectContaining({ kind: 'suspects', queue: 'exports' }));
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('"yearly" of bull:exports')]]);
+  expect(warn.mock.calls.filter(([line]) => line.includes('job queues'))).toEqual([
+    [expect.stringContaining('"yearly" of bull:exports')],
+  ]);
   warn.mockRestore();
   keep(new Worker('exports', async () => undefined, { connection: mmmqConnection({ dir }) }));
   await until(async () => (await problems()).every(({ kind }) => kind !== 'suspects'));

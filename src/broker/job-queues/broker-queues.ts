@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
-import { type BeforeApplicationShutdown, Inject, Injectable, Optional } from '@nestjs/common';
+import { type BeforeApplicationShutdown, Inject, Injectable, Logger, Optional } from '@nestjs/common';
 import { WaitEnd } from '../../common/async/index.js';
 import { realPathOf } from '../../common/file-system/index.js';
+import { useNestLogger } from '../../common/telemetry/index.js';
 import {
   BROKER_SCHEMA,
   ENGINE,
@@ -55,7 +56,9 @@ export class BrokerQueues implements BeforeApplicationShutdown {
     @Inject(BROKER_SETTINGS) private readonly settings: BrokerSettings,
     @Inject(ENGINE) private readonly engine: Engine,
     @Optional() @Inject(GIVEN_QUEUES) private readonly given?: GivenQueues,
-  ) {}
+  ) {
+    useNestLogger(Logger);
+  }
 
   /**
    * Opens the queues unless they are open. After a failure, the next call tries again.

@@ -1,5 +1,5 @@
 import { inBackground, untilAborted, WaitEnd, type WaitSignal } from '../../common/async/index.js';
-import type { QueueLogger } from '../../core/index.js';
+import { processLogger as logger } from '../../common/telemetry/index.js';
 import type { QueueAccess } from '../model/index.js';
 import { HttpQueueTransport, RemoteQueues } from '../protocol/index.js';
 import { MemoryQueueLog, QueueStore } from '../store/index.js';
@@ -7,12 +7,6 @@ import { DirectoryQueues, type DirectoryOptions } from './directory-queues.js';
 import type { Location } from './location.js';
 import { openPostgresQueues, postgresKeyOf } from './postgres-queues.js';
 import { RecentHeapFailure } from './recent-heap-failure.js';
-
-/** There may be no Nest application, and so no Nest logger. */
-const logger: QueueLogger = {
-  warn: (message) => console.warn(`[mmmq] ${message}`),
-  error: (message) => console.error(`[mmmq] ${message}`),
-};
 
 /** A queue, worker or other object of BullMQ that uses a shared connection. */
 export interface Client {

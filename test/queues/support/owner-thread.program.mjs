@@ -92,7 +92,10 @@ const commands = {
     MessageListener('a')(Listener.prototype, 'on', Object.getOwnPropertyDescriptor(Listener.prototype, 'on'));
     class AppModule {}
     Module({ imports: [LocalModule.forRoot({ storage: { rootDir: dir } })], providers: [Listener] })(AppModule);
-    app = await NestFactory.createApplicationContext(AppModule, { logger: ['error'], abortOnError: false });
+    app = await NestFactory.createApplicationContext(AppModule, {
+      logger: { log() {}, warn: console.warn, error: console.error },
+      abortOnError: false,
+    });
   },
   stopBroker: () => app.close(),
   close: () => Promise.all([worker && worker.close(), queue.close()]),
