@@ -1,4 +1,5 @@
 import { inBackground, startBackground } from '../common/async/index.js';
+import { callerTransaction } from '../core/index.js';
 import type { ConnectionSettings } from './connection.options.js';
 
 /** A `Worker` or `QueueEvents`, with the members that start its loops. */
@@ -16,7 +17,8 @@ interface LoopOwner {
 export function detachLoops(given: unknown, { caller, currentTransaction }: ConnectionSettings): void {
   const owner = given as LoopOwner | undefined;
   if (typeof owner?.run !== 'function') return;
-  const readsContext = caller?.context !== undefined || currentTransaction !== undefined;
+  const readsContext =
+    caller?.context !== undefined || currentTransaction !== undefined || callerTransaction(undefined) === 'tracked';
   const background = readsContext ? inBackground : startBackground();
   const run = owner.run.bind(owner);
   owner.run = (...args) => {

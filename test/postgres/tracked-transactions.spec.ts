@@ -209,6 +209,15 @@ describe.each([
     await expectStored('audit');
   });
 
+  it('is not inherited by a worker that it creates', async () => {
+    const { connection, queue, producer } = await start(options);
+    const events = keep(new QueueEvents('mail', { connection }));
+    const process = async () => (await producer.produce('other', 1)).outcome;
+    await declined(open, () => keep(new Worker('mail', process, { connection })));
+    await events.waitUntilReady();
+    expect(await (await queue.add('job', {})).waitUntilFinished(events)).toBe('acknowledged');
+  });
+
   it('runs under withMemoryStorage, where a rollback keeps what it has stored', async () => {
     const { callAll, hold, release, expectStored } = await start(options, { inMemory: true });
     await open(() => void callAll('committed'));
