@@ -1,10 +1,10 @@
 import { backoffMs, systemClock } from '../common/async/index.js';
-import { safeCommitSettings } from '../common/postgres/index.js';
+import { SAFE_COMMIT_SETTINGS } from '../common/postgres/index.js';
 import type { InboxClaim } from '../consumer/index.js';
 import { type InboxDatabase, type Sql, standbysIn } from './inbox.database.js';
 
 const POLLS = { initialMs: 2, maxMs: 250 };
-const WAIT_AT_COMMIT = `SELECT ${safeCommitSettings('transaction')}`;
+const WAIT_AT_COMMIT = `SELECT ${SAFE_COMMIT_SETTINGS}`;
 
 /**
  * A record is visible before it is safe if the wait of its commit was cancelled. A row lock is a write, so this

@@ -1,4 +1,4 @@
-import { safeCommitSettings, serverErrorOf, SqlState } from '../common/postgres/index.js';
+import { SAFE_COMMIT_SETTINGS, serverErrorOf, SqlState } from '../common/postgres/index.js';
 import type { InboxClaim, InboxConsumer, InboxPort, InboxResult } from '../consumer/index.js';
 import { ErrorCode, MmmqError, settingsError, TransactionScope } from '../core/index.js';
 import { awaitStandbys, confirmCommit } from './commit-confirmation.js';
@@ -56,7 +56,7 @@ export class PostgresInbox implements InboxPort {
     private readonly settings: Pick<InboxSettings, 'dedupeHorizonMs' | 'idleTimeoutMs'>,
     private readonly metrics?: InboxMetrics,
   ) {
-    this.confirmation = `SELECT "${database.schema}".inbox_confirm(), ${safeCommitSettings('transaction')}`;
+    this.confirmation = `SELECT "${database.schema}".inbox_confirm(), ${SAFE_COMMIT_SETTINGS}`;
   }
 
   register({ consumer }: InboxConsumer, contract?: Parameters<InboxPort['register']>[1]): void {

@@ -34,7 +34,7 @@ export { isolatedClientClass } from './isolated-client.js';
 export { migrateSchema, NON_MIGRATION_FILE, type MigrationSet } from './migrate-schema.js';
 export type { DatabasePassword, MigrateOptions } from './migrate.options.js';
 export { CommitFailedError, PostgresDatabase, type DatabaseOptions, type Queries } from './postgres.database.js';
-export { CommitWatch, HAS_SYNCHRONOUS_STANDBY, safeCommitSettings } from './safe-commit.js';
+export { CommitWatch, HAS_SYNCHRONOUS_STANDBY, SAFE_COMMIT_SETTINGS } from './safe-commit.js';
 export { checkedSchemaName, quotedName } from './schema-name.js';
 export { newStatementPrefix, seemsDirect, type Statement } from './session.js';
 export { Standbys, STANDBYS_QUERY } from './standbys.js';

@@ -6,13 +6,9 @@ const SAFE_LEVEL = `CASE WHEN ${SYNCHRONOUS_COMMIT} IN ('off', 'local') THEN 'on
 export const HAS_SYNCHRONOUS_STANDBY: string = "pg_catalog.current_setting('synchronous_standby_names') <> ''";
 
 /** A select list that makes a commit wait until it is safe, and send the warning that {@link CommitWatch} needs. */
-export function safeCommitSettings(scope: 'session' | 'transaction'): string {
-  const isLocal = scope === 'transaction';
-  return (
-    `pg_catalog.set_config('synchronous_commit', ${SAFE_LEVEL}, ${isLocal}), ` +
-    `pg_catalog.set_config('client_min_messages', 'warning', ${isLocal})`
-  );
-}
+export const SAFE_COMMIT_SETTINGS: string =
+  `pg_catalog.set_config('synchronous_commit', ${SAFE_LEVEL}, true), ` +
+  "pg_catalog.set_config('client_min_messages', 'warning', true)";
 
 /** The transaction is committed on the primary, but a failover can lose it. */
 export class UnsafeCommitError extends Error {

@@ -1,5 +1,5 @@
 import { loadPg } from './pg.loader.js';
-import { safeCommitSettings } from './safe-commit.js';
+import { SAFE_COMMIT_SETTINGS } from './safe-commit.js';
 import { quotedName } from './schema-name.js';
 
 /** Server settings by name. */
@@ -38,5 +38,5 @@ export function applyText(settings: SessionSettings): string {
   const calls = Object.entries(settings).map(
     ([name, value]) => `pg_catalog.set_config('${name}', ${escapeLiteral(value)}, true)`,
   );
-  return `SELECT ${calls.join(', ')}, ${safeCommitSettings('transaction')}`;
+  return `SELECT ${calls.join(', ')}, ${SAFE_COMMIT_SETTINGS}`;
 }

@@ -1,5 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
-import { safeCommitSettings, serverErrorOf, Standbys, STANDBYS_QUERY } from '../../common/postgres/index.js';
+import { SAFE_COMMIT_SETTINGS, serverErrorOf, Standbys, STANDBYS_QUERY } from '../../common/postgres/index.js';
 import { ErrorCode, errorMessage, MmmqError, postgresAddress } from '../../core/index.js';
 import { APPLICATION_NAME, ConnectionPool, type SendGuard, TimeoutError } from './connection-pool.js';
 import { followsCommit, type Row, type Statement, type Value } from './pipeline.js';
@@ -257,7 +257,7 @@ function preludeOf({ schema, isReadOnly }: PostgresOptions): string {
   };
   const calls = Object.entries(settings).map(([name, value]) => `pg_catalog.set_config('${name}', '${value}', true)`);
   return `SELECT pg_catalog.set_config('statement_timeout', $1, true), pg_catalog.set_config('lock_timeout', $2, true),
-    ${safeCommitSettings('transaction')}, ${calls.join(', ')}`;
+    ${SAFE_COMMIT_SETTINGS}, ${calls.join(', ')}`;
 }
 
 /** Converts the error of a call that writes, which may have committed although it failed. */

@@ -1,5 +1,5 @@
 import { crc32c } from '../../common/checksum/index.js';
-import { safeCommitSettings } from '../../common/postgres/index.js';
+import { SAFE_COMMIT_SETTINGS } from '../../common/postgres/index.js';
 import type { LogEntry, Payload, ReadLimits } from '../../core/index.js';
 import { byteaArray, textArray } from './array-values.js';
 import type { Database } from './database.js';
@@ -63,7 +63,7 @@ export function withEarlyRelease(schema: string, topicId: number, append: Statem
     { text: 'COMMIT AND CHAIN' },
     // Its row must not end in a number, which a shared transaction would take for the place of a call.
     {
-      text: `SELECT ${safeCommitSettings('transaction')}, ${awaitFlush('$1', `"${schema}".topics`)} IS NULL
+      text: `SELECT ${SAFE_COMMIT_SETTINGS}, ${awaitFlush('$1', `"${schema}".topics`)} IS NULL
         WHERE ${isMigrated}`,
       values: [topicId],
     },
