@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
 import { Queue, Worker } from 'bullmq';
 import { Client } from 'pg';
-import { mmmqConnection } from '../../src/bullmq/index.js';
-import { PostgresDatabase, seemsDirect } from '../../src/common/postgres/index.js';
+import { inTransaction, mmmqConnection } from '../../src/bullmq/index.js';
+import { pgTransaction, PostgresDatabase, seemsDirect } from '../../src/common/postgres/index.js';
 import { APPLICATION_NAME } from '../../src/engines/postgres/connection-pool.js';
 import { Database } from '../../src/engines/postgres/database.js';
 import { RoundTripProxy } from '../counts/support/round-trip.proxy.js';
@@ -129,6 +129,17 @@ describe('the server of prisma dev', () => {
   afterAll(() => Promise.all([once(pglite, 'exit'), pglite.kill()]));
 
   it('shows the application no setting, lock or channel of ours', () => expectUntouchedSession(url), 120_000);
+
+  it("finds the application's table after an add, and adds in its transaction", async () => {
+    const application = await connect(url);
+    await application.query('CREATE TABLE orders (id integer)');
+    const queue = keep(new Queue('mail', { connection: mmmqConnection({ postgres: { url, timeoutMs: 30_000 } }) }));
+    await queue.add('direct', {});
+    await application.query('BEGIN; INSERT INTO orders VALUES (1)');
+    await inTransaction(queue, pgTransaction(application)).add('joined', {});
+    await application.query('COMMIT');
+    expect([await queue.count(), await sql(url, 'TABLE orders')]).toEqual([2, [[1]]]);
+  });
 });
 
 describe('a pooler in transaction mode that seems to be a direct connection', () => {
