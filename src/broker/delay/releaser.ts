@@ -93,9 +93,12 @@ export class Releaser implements Term {
     const timer = (this.#timer = new WaitEnd());
     const ms = Math.min(wakeAt - clock.now(), MAX_SLEEP_MS);
     this.#timerEndsMs = elapsedMsOf(clock) + ms;
-    const due = ms > 0 ? waitElapsed(clock, ms, timer) : Promise.resolve();
-    // A publish sets the timer. The releases and all later timers must not stay in its context.
-    void inBackground(() => due.then(() => (timer.aborted ? undefined : this.#scan())));
+    // A publish sets the timer. The wait, the releases and all later timers must not stay in its context.
+    void inBackground(async () => {
+      const leftMs = Math.ceil(this.#timerEndsMs - elapsedMsOf(clock));
+      if (!timer.aborted && leftMs > 0) await waitElapsed(clock, leftMs, timer);
+      if (!timer.aborted) this.#scan();
+    });
   }
 
   #scan(): void {
