@@ -43,10 +43,11 @@ export class JobShutdown {
   /** @param isAbandoned whether the application's own shutdown has not run, so that nothing else closes them */
   async close(isAbandoned: boolean): Promise<void> {
     clearInterval(this.#rejecting);
-    // Older versions of `@nestjs/bullmq` never close the worker of a request-scoped processor.
-    const workers = [...this.#workers.keys()].filter((each) => !each.closing && (isAbandoned || !each.isRunning()));
+    if (!isAbandoned) return;
+    // A worker that is closing already waits for its jobs without a limit.
+    const workers = [...this.#workers.keys()].filter((worker) => worker.closing === undefined);
     await Promise.allSettled(workers.map((worker) => worker.close(true)));
-    if (isAbandoned) await Promise.allSettled(Array.from(this.#others, (client) => client.close()));
+    await Promise.allSettled(Array.from(this.#others, (client) => client.close()));
   }
 
   /** Nest waits for open requests, and one may be in `waitUntilFinished` for a job that no worker takes any more. */
