@@ -80,6 +80,8 @@ export interface Engine {
   knownEndOf?(name: string): number | undefined;
   /** Says that this node waits for messages without a claim. Otherwise an engine may look for them only rarely. */
   watchTopics?(): void;
+  /** Says that a shutdown has begun, which has limited time. Calls may then fail sooner if the store is silent. */
+  beginShutdown?(): void;
   /** The live nodes, including this one, and what each holds. */
   nodes(): Promise<readonly EngineNode[]>;
   /**

@@ -95,6 +95,10 @@ export class GuestEngine implements Engine {
     return this.inner.problems();
   }
 
+  beginShutdown(): void {
+    this.inner.beginShutdown?.();
+  }
+
   close(): Promise<void> {
     return this.inner.close();
   }

@@ -146,6 +146,18 @@ describe('processes that share a directory', () => {
     expect(await stored('order.a')).toEqual(['before', 'paused']);
   });
 
+  it('shut down while the owner is paused', async () => {
+    const { start, seen } = await application();
+    const owner = await start('owner');
+    const worker = await start('worker', { listeners: ORDERS });
+    await worker.run('publish', 'order.a', { text: 'before' });
+    await seen(/worker got order.a before/);
+    owner.kill('SIGSTOP');
+    // This gives up before the 30 seconds for which a call waits at other times are over.
+    await worker.close();
+    owner.kill('SIGCONT');
+  });
+
   it('move topics and jobs to one thread when a process with only jobs connects', async () => {
     const { dir, start, seen, lines, fileOf } = await application();
     const owner = await start('owner', { listeners: ORDERS, works: true });

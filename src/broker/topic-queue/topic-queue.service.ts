@@ -357,6 +357,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
 
   onModuleDestroy(): void {
     if (this.currentState !== TopicQueueServiceState.SERVING) return;
+    this.engine.beginShutdown?.();
     this.transition(TopicQueueServiceState.STOPPING, TopicQueueServiceState.SERVING);
   }
 

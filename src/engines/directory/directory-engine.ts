@@ -208,6 +208,10 @@ export class DirectoryEngine implements Engine {
     return this.#connection.release();
   }
 
+  beginShutdown(): void {
+    this.#connection.isShuttingDown = true;
+  }
+
   close(): Promise<void> {
     return (this.#closing ??= this.#close());
   }

@@ -44,7 +44,7 @@ const OUTAGE_MS = 30_000;
 const TICK_MS = 250;
 /** A guest without calls releases the directory for offline tools, and for applications of other users. */
 const GUEST_IDLE_MS = 2_000;
-/** How long `close` waits for the calls in flight. */
+/** How long `close` waits for the calls in flight, and a shutdown for a silent owner. */
 const CLOSE_MS = 5_000;
 /** The next owner learns the result of these from `resume`, so they are not repeated. */
 const STATE_CALLS: ReadonlySet<CallName> = new Set(['resume', 'join', 'leave', 'release']);
@@ -92,6 +92,7 @@ interface Pending {
 export class OwnerConnection {
   /** A real path. */
   readonly dir: string;
+  isShuttingDown: boolean = false;
   readonly #closedError = new MmmqError(ErrorCode.CLOSED, 'the broker is stopped');
   readonly #storage: FileEngineOptions;
   readonly #port: RealDirectory;
@@ -348,7 +349,8 @@ export class OwnerConnection {
       const isOut = hasRoute ? link?.isSilent === true : !isOwnerOpening && !(this.#isGuest && isIdle);
       if (isIdle) this.#outageTimer?.unref();
       this.#outageMs = isOut ? Math.max(this.#outageMs + TICK_MS, link?.silentMs ?? 0) : 0;
-      if (this.#outageMs <= Math.max(limitMs, GUEST_WAIT_MS, this.deps.busyWaitMs ?? 0)) return;
+      const usualMs = Math.max(limitMs, GUEST_WAIT_MS, this.deps.busyWaitMs ?? 0);
+      if (this.#outageMs <= (this.isShuttingDown ? Math.min(usualMs, CLOSE_MS) : usualMs)) return;
       const outage = new MmmqError(ErrorCode.IO, this.problem);
       for (const pending of Array.from(this.#pending)) if (pending.name !== 'resume') this.#abandon(pending, outage);
       if (!hasRoute) this.node.claims.giveUp();
