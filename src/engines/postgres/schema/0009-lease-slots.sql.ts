@@ -67,7 +67,8 @@ BEGIN
   IF v_node.slot IS NULL AND (SELECT count(slot) FROM nodes) < ${SLOTS} THEN
     PERFORM FROM cluster FOR UPDATE SKIP LOCKED;
     IF FOUND THEN
-      SELECT min(n) INTO v_node.slot FROM generate_series(1, ${SLOTS}) n WHERE NOT EXISTS (SELECT FROM nodes WHERE slot = n);
+      SELECT min(n) INTO v_node.slot FROM generate_series(1, ${SLOTS}) n
+      WHERE NOT EXISTS (SELECT FROM nodes WHERE slot = n);
     END IF;
   END IF;
   IF v_node.slot IS NULL THEN RETURN renew_session(p_session, p_lease_ms); END IF;
