@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
@@ -35,6 +35,7 @@ interface Options {
   readonly works?: boolean;
   readonly worker?: Partial<WorkerOptions>;
   readonly lockWaitMs?: number;
+  readonly deferIndexSync?: boolean;
   readonly hasFakeTimers?: boolean;
   readonly hasSlowReplay?: boolean;
   readonly nodeArguments?: readonly string[];
@@ -579,4 +580,15 @@ describe('an owner that is still reading its log', () => {
     isOpening = false;
     await expect(call).rejects.toThrow('given up after 20 ms');
   });
+});
+
+it('keeps deferIndexSync when the store moves to its thread', async () => {
+  const app = await application();
+  await app.start('a', { deferIndexSync: true });
+  const queue = await app.client();
+  await eventually(async () => {
+    await queue.add('job', {});
+    return existsSync(join(app.dir, '@queues/checkpoints/mmmq.open-index.checkpoint'));
+  });
+  expect(app.lines(/thread/)).toEqual(['a thread started']);
 });

@@ -43,7 +43,11 @@ async function work({ name: job, data: { holdUntil, blocksUntil, kills } }) {
   if (kills) process.kill(process.pid, 'SIGKILL');
 }
 
-const connection = mmmqConnection({ dir, lockWaitMs: options.lockWaitMs ?? 60_000 });
+const connection = mmmqConnection({
+  dir,
+  lockWaitMs: options.lockWaitMs ?? 60_000,
+  deferIndexSync: options.deferIndexSync,
+});
 const queue = new Queue('mail', { connection }).on('error', report);
 const worker = works && new Worker('mail', work, { connection, stalledInterval: 50, ...settings }).on('error', report);
 if (works) worker.on('failed', (job) => record(`failed ${job.name}`));
