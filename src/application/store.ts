@@ -43,9 +43,9 @@ export function storeOptions(options: MmmqOptions, rules: OptionRules): LocalOpt
 export function defaultStoreWarning(options: MmmqOptions): string | undefined {
   if ('store' in options || process.env['NODE_ENV']?.trim().toLowerCase() !== 'production') return undefined;
   return (
-    `the option store is not set, so events and jobs are kept in ${resolve(DEFAULT_DIRECTORY)}; a release that starts ` +
-    'in another folder will leave the waiting ones behind; set store to an absolute path outside the release, or to a ' +
-    'URL of PostgreSQL'
+    `the option store is not set, so events and jobs are kept in ${resolve(DEFAULT_DIRECTORY)}; a release that ` +
+    'starts in another folder will leave the waiting ones behind; set store to an absolute path outside the ' +
+    'release, or to a URL of PostgreSQL'
   );
 }
 

@@ -89,7 +89,10 @@ export function viewOf(schedule: Schedule, facts: ScheduleFacts): ScheduleView {
   };
 }
 
-/** One listener's success must not hide another's failure. A failure before the last due time may be a removed one's. */
+/**
+ * One listener's success must not hide another's failure. A failure before the last due time has no such priority,
+ * because its listener may have been removed.
+ */
 function lastRunOf({ runs, progress }: ScheduleFacts): ScheduleOutcome | undefined {
   const latestFirst = runs.toSorted((a, b) => b.startedAt - a.startedAt);
   const sinceMs = progress?.lastAt ?? -Infinity;

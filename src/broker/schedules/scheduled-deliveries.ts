@@ -42,7 +42,7 @@ export class ScheduledDeliveries implements DeliveryInterceptor {
     private readonly clock: Clock,
   ) {}
 
-  /** A delivery may first wait for the startup hooks or for a slot. The run stands for the times during that wait too. */
+  /** A delivery may first wait for the startup hooks or for a slot. The run covers the times of that wait too. */
   noteStart(listener: string): void {
     this.methodStarts.set(listener, this.startNow());
   }
