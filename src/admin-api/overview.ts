@@ -96,6 +96,8 @@ export interface Session {
   readonly scopes: readonly string[];
   /** False if the broker asks for no token. */
   readonly isAuthenticated: boolean;
+  /** Set if the broker calls the listeners of its own application, even if there are none yet. */
+  readonly usesListeners?: boolean | undefined;
   /** Set by `mmmq console` if the application has job queues, and no topics or listeners. */
   readonly hasOnlyQueues?: boolean | undefined;
   /** Set by `mmmq console` if it cannot write. It then refuses every action with 403. */

@@ -64,13 +64,15 @@ export function describeInsight(stage: Stage): void {
         const tab = await ConsoleTab.open(stage.browser, node.url);
         await tab.sees('mailer is stuck in mail.welcome at offset 1 (key bob)');
         await tab.audit('overdue overview');
-        await tab.page.getByRole('link', { name: /Stuck consumer/ }).click();
+        await tab.page.getByRole('link', { name: /Stuck listener/ }).click();
         await tab.heading('Still running').waitFor();
         await tab.sees('raise timeoutMs (now 1000)');
         await tab.audit('overdue call');
 
         await tab.go('#/dead-letters/mailer?open=1');
         await tab.sees('Attempt 2', tab.dialog);
+        expect(await tab.dialog.getByRole('group', { name: 'Error' }).textContent()).toContain('sendMail');
+        await tab.dialog.getByText('Stack', { exact: true }).last().click();
         expect(await tab.dialog.getByRole('group', { name: 'Stack of attempt 2' }).textContent()).toContain('sendMail');
         expect(await tab.dialog.textContent()).not.toContain('HTTP');
         await tab.audit('local dead letter');

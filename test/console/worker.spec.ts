@@ -47,7 +47,7 @@ it("an operator runs a worker's listener from the console of a web application, 
   await tab.sees('mailer is paused with 2 messages waiting');
 
   await tab.go('#/topics/order.created');
-  const position = tab.page.getByRole('group', { name: 'Dispatcher positions' });
+  const position = tab.page.getByRole('group', { name: 'Listener positions' });
   await position.getByRole('link', { name: 'mailer' }).waitFor();
   expect([await tab.button('Forget').count(), worker.output]).toEqual([0, '']);
 

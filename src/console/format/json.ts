@@ -43,15 +43,22 @@ export function indentJson(text: string): JsonToken[] {
   });
 }
 
-/** The start of a stored message's `content` on one line, or the start of the text if it has no such member. */
-export function contentPreview(message: string, maxLength: number): string {
+/**
+ * The start of a stored message's `content` on one line, or the start of the text if it has no such member.
+ * @param member another one to show
+ */
+export function contentPreview(
+  message: string,
+  maxLength: number,
+  member: { readonly name: string; readonly depth: number } = { name: 'content', depth: 1 },
+): string {
   let depth = 0;
   let previous = '';
   let content: string | undefined;
   for (const [token] of message.matchAll(TOKEN)) {
     if (content === undefined) {
-      if (depth === 1 && token === ':' && previous === '"content"') content = '';
-    } else if (content.length > maxLength || (depth === 1 && (token === ',' || token === '}'))) {
+      if (depth === member.depth && token === ':' && previous === `"${member.name}"`) content = '';
+    } else if (content.length > maxLength || (depth === member.depth && (token === ',' || token === '}'))) {
       break;
     } else {
       content += token === ',' || token === ':' ? `${token} ` : token;

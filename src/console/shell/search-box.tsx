@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ONCE, useLoad } from '../api/use-load.js';
 import { go } from '../state/route.js';
+import { terms } from '../state/terms.js';
 import { Icon } from '../ui/icon.js';
 import { search, type SearchResult } from './search-results.js';
 import { hasScreen } from './sections.js';
@@ -55,7 +56,7 @@ export function SearchBox({ dispatchers }: { readonly dispatchers: readonly stri
         aria-controls="search-results"
         aria-expanded={isOpen}
         aria-activedescendant={isOpen ? `search-result-${active}` : undefined}
-        placeholder={hasScreen('topics') ? 'Search topics, dispatchers and queues' : 'Search queues'}
+        placeholder={hasScreen('topics') ? `Search topics, ${terms().noun}s and queues` : 'Search queues'}
         autocomplete="off"
         autocapitalize="off"
         spellcheck={false}

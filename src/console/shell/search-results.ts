@@ -2,6 +2,7 @@ import type { Page, QueueView, TopicView } from '../../admin-api/index.js';
 import { get } from '../api/client.js';
 import { visible } from '../format/visible.js';
 import { links, route } from '../state/route.js';
+import { terms } from '../state/terms.js';
 import type { IconName } from '../ui/icon.js';
 import { hasScreen, sections } from './sections.js';
 
@@ -37,7 +38,7 @@ export async function search(
     ...dispatchers
       .filter(matches)
       .slice(0, PER_KIND)
-      .map((found) => result(found, 'Dispatcher', 'dispatchers', links.dispatcher(found))),
+      .map((found) => result(found, terms(found).title, 'dispatchers', links.dispatcher(found))),
     ...items.map(({ topic }) => result(topic, 'Topic', 'topics', links.topic(topic))),
     ...queues.items.map((queue) => result(visible(queue.name), 'Queue', 'queues', links.queue(queue.name))),
     ...sections()

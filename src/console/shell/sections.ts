@@ -1,11 +1,18 @@
 import { hasOnlyQueues } from '../state/session.js';
+import { terms } from '../state/terms.js';
 import type { IconName } from '../ui/icon.js';
 
-const SECTIONS: readonly { readonly screen: string; readonly title: string; readonly icon: IconName }[] = [
+interface Section {
+  readonly screen: string;
+  readonly title: string;
+  readonly icon: IconName;
+}
+
+const allSections = (): readonly Section[] => [
   { screen: '', title: 'Overview', icon: 'overview' },
   { screen: 'topics', title: 'Topics', icon: 'topics' },
   { screen: 'messages', title: 'Messages', icon: 'messages' },
-  { screen: 'dispatchers', title: 'Dispatchers', icon: 'dispatchers' },
+  { screen: 'dispatchers', title: terms().pluralTitle, icon: 'dispatchers' },
   { screen: 'dead-letters', title: 'Dead letters', icon: 'deadLetters' },
   { screen: 'scheduled', title: 'Scheduled', icon: 'scheduled' },
   { screen: 'queues', title: 'Queues', icon: 'queues' },
@@ -16,6 +23,6 @@ export function hasScreen(screen: string): boolean {
   return !hasOnlyQueues() || ['', 'scheduled', 'queues'].includes(screen);
 }
 
-export function sections(): typeof SECTIONS {
-  return SECTIONS.filter(({ screen }) => hasScreen(screen));
+export function sections(): readonly Section[] {
+  return allSections().filter(({ screen }) => hasScreen(screen));
 }

@@ -4,6 +4,7 @@ import { type Loaded, useLoad } from '../api/use-load.js';
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import { hasOnlyQueues, session } from './session.js';
+import { noteDispatchers } from './terms.js';
 
 /** The broker's history has the older samples. */
 const KEEP_MS = 120_000;
@@ -36,6 +37,7 @@ export function useLivePolling(): Loaded<Live> {
     const { at, published } = overview;
     // The application may have begun to use topics.
     if (hasOnlyQueues()) session.set(await get<Session>('session', {}, signal));
+    noteDispatchers(overview.dispatchers);
     clockSkewMs = at - Date.now();
     const kept = (previous?.samples ?? []).filter((sample) => sample.at > at - KEEP_MS && sample.at <= at);
     // A reload after an action may follow a poll closely, and a rate over so short a time is noise.

@@ -41,7 +41,7 @@ export const links = {
   dispatcher: (name: string): string => `#/dispatchers/${encodeURIComponent(name)}`,
   deadLetters: (name?: string, more?: Parameters): string =>
     withQuery(name === undefined ? '#/dead-letters' : `#/dead-letters/${encodeURIComponent(name)}`, more),
-  delayed: (topic?: string, id?: string): string => withQuery('#/scheduled', { topic, id }),
+  delayed: (topic?: string, id?: string): string => withQuery('#/scheduled/delayed', { topic, id }),
   schedules: '#/scheduled/schedules',
   jobSchedulers: '#/scheduled/jobs',
   // The name of a queue and the id of a job are any text, even `..`, so they are parameters.

@@ -40,13 +40,14 @@ export function adviceFor(cause: StuckCause, settings: Settings): string {
   const giveUp = `To give up on the message, skip it${maxAttempts === undefined ? ' or set maxAttempts' : ''}.`;
   const mayUseKeys = order === 'topic' && batch === undefined && (target ?? 'local') === 'local';
   const useKeys = mayUseKeys ? ['With order: key, other keys would not wait for it.'] : [];
+  const [consumer, resend] = target === 'local' ? ['listener', 'retry'] : ['consumer', 'resend'];
   const sentences: Record<StuckCause, readonly string[]> = {
     running: [
       `If the listener needs this long and does not call context.extend(ms), ${raise}.`,
       'If it hangs, make it stop when context.signal aborts.',
       ...useKeys,
     ],
-    timeout: [`If the consumer needs longer, ${raise} or call context.extend(ms).`, giveUp, ...useKeys],
+    timeout: [`If the ${consumer} needs longer, ${raise} or call context.extend(ms).`, giveUp, ...useKeys],
     abandoned: [
       'The listener never returned.',
       `Make it stop when context.signal aborts, or ${raise} or call context.extend(ms).`,
@@ -54,13 +55,13 @@ export function adviceFor(cause: StuckCause, settings: Settings): string {
       ...useKeys,
     ],
     crash: [
-      "The consumer's process ended while it had this message.",
+      `The ${consumer}'s process ended while it had this message.`,
       'Look for the cause in its log, such as a lack of memory, or skip the message.',
     ],
     unreachable: ["Start the consumer, or correct the dispatcher's address. The message waits and is not lost."],
     blocked: ["The broker sent nothing. Correct the dispatcher's host, secrets or proxy."],
     nack: [
-      "Fix the consumer's error and retry, or skip the message. It becomes a dead letter after its last resend.",
+      `Fix the ${consumer}'s error and retry, or skip the message. It becomes a dead letter after its last ${resend}.`,
       ...useKeys,
     ],
     deferred: ['The listener threw RetryLater, and is called again after that delay.', giveUp, ...useKeys],

@@ -117,7 +117,7 @@ async function firstKeptForClock({ topicQueue, ages }: RetentionFacts, limits: r
 
 const NO_DISPATCHER: Cause = {
   reason: 'no-dispatcher',
-  explanation: 'the policy deletes delivered messages, but no dispatcher reads the topic',
+  explanation: 'the policy deletes delivered messages, but nothing reads the topic',
   remedy: 'add a listener or a dispatcher for the topic, or give the policy maxAgeMs or maxBytes',
 };
 
@@ -151,7 +151,7 @@ function holderCause({ kind, name }: Holder, topic: string): Cause {
       return {
         reason: kind,
         name,
-        explanation: `dispatcher ${name} has not finished them`,
+        explanation: `${name} has not finished them`,
         remedy: `see "mmmq dispatchers show ${name}", or give the policy undelivered: delete`,
       };
     case 'checkpoint':

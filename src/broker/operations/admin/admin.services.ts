@@ -1,5 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { ModulesContainer } from '@nestjs/core';
+import { providersOf } from '../../../common/lifecycle/index.js';
 import { DelayService } from '../../delay/index.js';
+import { DispatcherGroup } from '../../dispatcher/index.js';
 import {
   DeadLettersService,
   DispatchersService,
@@ -48,5 +51,13 @@ export class AdminServices {
     @Inject(TopicQueueService) readonly topicQueues: TopicQueueService,
     @Inject(BROKER_SETTINGS) readonly settings: BrokerSettings,
     @Inject(OPERATIONS_SETTINGS) readonly operations: OperationsSettings,
+    @Inject(ModulesContainer) private readonly modules: ModulesContainer,
   ) {}
+
+  /** True under `MmmqModule` and `LocalModule`. */
+  get usesListeners(): boolean {
+    return providersOf(this.modules).some(
+      ({ instance }) => instance instanceof DispatcherGroup && instance.isOfListeners,
+    );
+  }
 }

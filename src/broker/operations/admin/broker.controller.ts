@@ -14,6 +14,7 @@ export class BrokerController extends AdminController {
       actor: name,
       scopes,
       isAuthenticated: this.endpoint.isAuthenticated,
+      usesListeners: this.services.usesListeners || undefined,
       ...(await this.endpoint.guest?.session()),
     }));
   }

@@ -3,9 +3,8 @@ import type { AttemptView } from '../../../admin-api/index.js';
 import { visible } from '../../format/visible.js';
 import { Time } from '../../ui/time.js';
 
-/** The failed attempts of a dead letter. The last stack is open, because it usually has the cause. */
+/** The failed attempts of a dead letter. */
 export function Attempts({ history }: { readonly history: readonly AttemptView[] }): VNode {
-  const lastWithStack = history.findLast(({ stack }) => stack !== undefined);
   return (
     <div class="code">
       <div class="code-head">
@@ -20,7 +19,7 @@ export function Attempts({ history }: { readonly history: readonly AttemptView[]
             </span>
             <p>{visible(each.error)}</p>
             {each.stack !== undefined && (
-              <details open={each === lastWithStack}>
+              <details>
                 <summary>Stack</summary>
                 <pre tabIndex={0} role="group" aria-label={`Stack of attempt ${each.attempt}`}>
                   {visible(each.stack)}

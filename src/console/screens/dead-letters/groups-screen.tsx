@@ -6,6 +6,7 @@ import { count } from '../../format/numbers.js';
 import { visible } from '../../format/visible.js';
 import { useLive } from '../../state/live.js';
 import { links } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
 import { Badge } from '../../ui/badge.js';
 import { Card } from '../../ui/card.js';
 import { Empty } from '../../ui/empty.js';
@@ -24,14 +25,14 @@ export function DeadLetterGroupsScreen(): VNode {
     ...problems.flatMap(({ kind, dispatcher }) => (kind === 'dead-letters' && dispatcher ? [dispatcher] : [])),
   ]);
   return (
-    <Screen title="Dead letters" summary="Messages that a consumer rejected, by dispatcher and reason.">
+    <Screen title="Dead letters" summary={`Messages that have failed for good, by ${terms().noun} and reason.`}>
       {[...names].sort().map((name) => (
         <Group key={name} dispatcher={name} />
       ))}
       {names.size === 0 && (
         <Card>
           <Empty icon="ok" title="No open dead letters">
-            When a consumer rejects a message for good, it waits here until you redrive or discard it.
+            When a {terms().consumer} rejects a message for good, it waits here until you redrive or discard it.
           </Empty>
         </Card>
       )}

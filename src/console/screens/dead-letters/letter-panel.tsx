@@ -1,12 +1,15 @@
 import type { VNode } from 'preact';
 import type { DeadLetterView } from '../../../admin-api/index.js';
+import { handlerEventOf } from '../../format/handler-event.js';
 import { links, setQuery } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
 import { Code } from '../../ui/code.js';
 import { Facts } from '../../ui/facts.js';
 import { Modal } from '../../ui/modal.js';
 import { Notice } from '../../ui/notice.js';
 import { Time } from '../../ui/time.js';
 import { ConsumerResponse } from '../dispatchers/consumer-response.js';
+import { eventFacts } from '../messages/event-name.js';
 import { Attempts } from './attempts.js';
 import { ResolveButtons } from './resolve-buttons.js';
 
@@ -18,6 +21,7 @@ export function LetterPanel({
   readonly view: DeadLetterView;
 }): VNode {
   const { offset, state, timestamp, letter } = view;
+  const isOfListener = terms(dispatcher).isOfListeners || letter?.answer?.isLocal === true;
   const close = (): void => setQuery({ open: undefined });
   return (
     <Modal title={`Dead letter ${offset} of ${dispatcher}`} kind="panel wide" onClose={close}>
@@ -26,9 +30,11 @@ export function LetterPanel({
           <Notice kind="warning">This entry is corrupt or is not a dead letter, so it can only be discarded.</Notice>
         ) : (
           <>
+            {isOfListener && <Code title="Error" text={errorText(letter)} />}
             <Facts
               items={[
-                ['Reason', letter.reason],
+                ['Reason', isOfListener ? undefined : letter.reason],
+                ...eventFacts(handlerEventOf(letter.topic, letter.message)),
                 [
                   'Original',
                   <a href={links.message(letter.topic, letter.offset)}>{`${letter.topic}@${letter.offset}`}</a>,
@@ -41,9 +47,9 @@ export function LetterPanel({
                 ['Failed redrive of', letter.redriveOf === undefined ? undefined : `dead letter ${letter.redriveOf}`],
               ]}
             />
-            <div class="columns">
+            <div class={isOfListener ? undefined : 'columns'}>
               <Code title="Message" text={letter.message} />
-              <ConsumerResponse answer={letter.answer} />
+              {!isOfListener && <ConsumerResponse answer={letter.answer} />}
             </div>
             {letter.history?.[0] && <Attempts history={letter.history} />}
           </>
@@ -56,4 +62,11 @@ export function LetterPanel({
       )}
     </Modal>
   );
+}
+
+/** A stack starts with the error's message. The reason may say more, such as a timeout or a cause. */
+function errorText({ reason, history }: NonNullable<DeadLetterView['letter']>): string {
+  const stack = history?.at(-1)?.stack;
+  if (stack === undefined) return reason;
+  return stack.includes(reason) ? stack : `${reason}\n\n${stack}`;
 }

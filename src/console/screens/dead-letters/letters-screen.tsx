@@ -5,6 +5,7 @@ import { searchPages } from '../../api/search-pages.js';
 import { useGet, useLoad } from '../../api/use-load.js';
 import { count } from '../../format/numbers.js';
 import { links, useRoute, withQuery } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
 import { Badge } from '../../ui/badge.js';
 import { LinkButton } from '../../ui/button.js';
 import { Card } from '../../ui/card.js';
@@ -40,7 +41,7 @@ export function DeadLettersScreen({ dispatcher }: { readonly dispatcher: string 
   const actions = (
     <>
       <LinkButton href={links.dispatcher(dispatcher)} icon="dispatchers">
-        View dispatcher
+        View {terms(dispatcher).noun}
       </LinkButton>
       {/* A task cannot select by a search, so it would include letters that are not shown. */}
       {state === 'open' && !value && Boolean(loaded.data?.items.length) && (

@@ -1,11 +1,13 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { DeadLetterView } from '../../../admin-api/index.js';
+import { handlerEventOf } from '../../format/handler-event.js';
 import { visible } from '../../format/visible.js';
 import { linkWith } from '../../state/route.js';
 import { Empty } from '../../ui/empty.js';
 import { type Column, Table } from '../../ui/table.js';
 import { Time } from '../../ui/time.js';
+import { EventName } from '../messages/event-name.js';
 import { ResolveButtons } from './resolve-buttons.js';
 
 interface LettersTableProps {
@@ -24,7 +26,16 @@ const COLUMNS: readonly Column<DeadLetterView>[] = [
       </a>
     ),
   },
-  { title: 'Reason', kind: 'fill', cell: ({ letter }) => visible(letter?.reason ?? 'The entry cannot be read.') },
+  {
+    title: 'Reason',
+    kind: 'fill',
+    cell: ({ letter }) => (
+      <>
+        {letter && <EventName event={handlerEventOf(letter.topic, letter.message)} />}
+        {visible(letter?.reason ?? 'The entry cannot be read.')}
+      </>
+    ),
+  },
   { title: 'Attempts', kind: 'number', isOptional: true, cell: ({ letter }) => letter?.attempts ?? '–' },
   {
     title: 'Failed',

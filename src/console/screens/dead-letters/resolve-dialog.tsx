@@ -4,6 +4,7 @@ import { path, send } from '../../api/client.js';
 import { useIdempotencyKey } from '../../api/idempotency-key.js';
 import { useLoad } from '../../api/use-load.js';
 import { dateTime } from '../../format/time.js';
+import { terms } from '../../state/terms.js';
 import { Facts } from '../../ui/facts.js';
 import { Field, optionalNumber, useFields } from '../../ui/fields.js';
 import { FormDialog } from '../../ui/form-dialog.js';
@@ -51,7 +52,7 @@ export function ResolveDialog({
             </p>
           ) : (
             <p>
-              This sends <strong>{text}</strong> to the consumer of {dispatcher} again, and to no other consumer. A
+              This sends <strong>{text}</strong> to {dispatcher} again, and to no other {terms(dispatcher).consumer}. A
               message that is rejected again becomes a new dead letter.
             </p>
           )

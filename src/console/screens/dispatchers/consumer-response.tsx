@@ -1,9 +1,10 @@
 import type { VNode } from 'preact';
 import type { ConsumerAnswer } from '../../../admin-api/index.js';
+import { isJson } from '../../format/json.js';
 import { Code } from '../../ui/code.js';
 
 export function ConsumerResponse({ answer }: { readonly answer: ConsumerAnswer | undefined }): VNode {
-  if (answer?.isLocal === true) return <Code title="Listener's result" text={answer.body} />;
+  if (answer?.isLocal === true) return <Code title="Listener's error" text={reasonIn(answer.body)} />;
   if (answer !== undefined) return <Code title={`Consumer's response: HTTP ${answer.status}`} text={answer.body} />;
   return (
     <div class="code">
@@ -13,4 +14,10 @@ export function ConsumerResponse({ answer }: { readonly answer: ConsumerAnswer |
       <p class="card-body muted">The consumer sent no response.</p>
     </div>
   );
+}
+
+/** The body is mmmq's own, and only its reason comes from the listener. A long body is cut, and is then no JSON. */
+function reasonIn(body: string): string {
+  const reason = isJson(body) ? (JSON.parse(body) as { readonly reason?: unknown } | null)?.reason : undefined;
+  return typeof reason === 'string' ? reason : body;
 }

@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
 import type { DispatcherDetail } from '../../../admin-api/index.js';
 import { path, send } from '../../api/client.js';
+import { terms } from '../../state/terms.js';
 import { Button } from '../../ui/button.js';
 import { dialog } from '../../ui/modal.js';
 import { toast } from '../../ui/toasts.js';
@@ -15,9 +16,10 @@ export function DispatcherActions({ dispatcher }: { readonly dispatcher: Dispatc
     await send('POST', path`dispatchers/${name}/${paused ? 'resume' : 'pause'}`);
     toast(`${paused ? 'Resumed' : 'Paused'} ${name}.`);
   };
-  const noTopic = dispatcher.topicCount === 0 ? 'No topic matches this dispatcher yet.' : undefined;
+  const { noun } = terms(dispatcher.name);
+  const noTopic = dispatcher.topicCount === 0 ? `No topic matches this ${noun} yet.` : undefined;
   const stopped = dispatcher.stopped ? 'Start its application before you seek.' : undefined;
-  const fixed = source === 'api' ? undefined : `This dispatcher is defined in the ${source}. Change it there.`;
+  const fixed = source === 'api' ? undefined : `This ${noun} is defined in the ${source}. Change it there.`;
   return (
     <>
       <Button icon={paused ? 'play' : 'pause'} tone={paused ? 'primary' : undefined} scope="operate" onClick={toggle}>
@@ -26,7 +28,7 @@ export function DispatcherActions({ dispatcher }: { readonly dispatcher: Dispatc
       <Button
         icon="seek"
         scope="operate"
-        unavailable={noTopic ?? stopped ?? (paused ? undefined : 'Pause the dispatcher before you seek.')}
+        unavailable={noTopic ?? stopped ?? (paused ? undefined : `Pause the ${noun} before you seek.`)}
         onClick={() => dialog.set(<SeekDialog dispatcher={dispatcher} />)}
       >
         Seek

@@ -6,6 +6,7 @@ import { count, plural } from '../../format/numbers.js';
 import { duration } from '../../format/time.js';
 import { useLive } from '../../state/live.js';
 import { links, useRoute } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
 import { Notice } from '../../ui/notice.js';
 import { PAGE_SIZE } from '../../ui/pager.js';
 import { Screen } from '../../ui/screen.js';
@@ -24,11 +25,12 @@ export function DispatcherScreen({ name }: { readonly name: string }): VNode {
     limit: PAGE_SIZE,
   });
   const open = useLive().overview.dispatchers.find((dispatcher) => dispatcher.name === name)?.deadLettersOpen ?? 0;
+  const { noun } = terms(name);
   const { data } = loaded;
   return (
     <Screen
       title={name}
-      parent={{ href: links.dispatchers, title: 'Dispatchers' }}
+      parent={{ href: links.dispatchers, title: terms().pluralTitle }}
       badge={data && <StatusBadge dispatcher={data} />}
       actions={data && <DispatcherActions dispatcher={data} />}
     >
@@ -36,11 +38,11 @@ export function DispatcherScreen({ name }: { readonly name: string }): VNode {
         {(dispatcher) => (
           <>
             {dispatcher.paused && (
-              <Notice kind="warning">This dispatcher is paused. Its messages wait until you resume it.</Notice>
+              <Notice kind="warning">This {noun} is paused. Its messages wait until you resume it.</Notice>
             )}
             {dispatcher.conflicts && (
               <Notice kind="warning">
-                The nodes define this dispatcher differently: {dispatcher.conflicts.join('; ')}. This is normal during a
+                The nodes define this {noun} differently: {dispatcher.conflicts.join('; ')}. This is normal during a
                 rolling deployment.
               </Notice>
             )}

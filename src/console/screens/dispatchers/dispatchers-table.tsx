@@ -3,6 +3,7 @@ import { count } from '../../format/numbers.js';
 import { duration } from '../../format/time.js';
 import type { LiveDispatcher } from '../../state/live.js';
 import { links } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
 import { Button } from '../../ui/button.js';
 import { Chips } from '../../ui/chips.js';
 import { Empty } from '../../ui/empty.js';
@@ -11,9 +12,9 @@ import { type Column, Table } from '../../ui/table.js';
 import { EditDialog } from './edit-dialog.js';
 import { StatusBadge } from './status-badge.js';
 
-const COLUMNS: readonly Column<LiveDispatcher>[] = [
+const columns = (): readonly Column<LiveDispatcher>[] => [
   {
-    title: 'Dispatcher',
+    title: terms().title,
     cell: ({ name }) => (
       <a class="row-link" href={links.dispatcher(name)}>
         {name}
@@ -44,10 +45,22 @@ export function DispatchersTable({ dispatchers }: { readonly dispatchers: readon
       Add the first dispatcher
     </Button>
   );
-  const empty = (
+  const empty = terms().isOfListeners ? (
+    <Empty icon="dispatchers" title="No listeners yet">
+      A method with @MessageListener or a durable decorator appears here when its application starts.
+    </Empty>
+  ) : (
     <Empty icon="dispatchers" title="No dispatchers yet" action={add}>
       A dispatcher pushes the messages of matching topics to one of your services.
     </Empty>
   );
-  return <Table label="Dispatchers" columns={COLUMNS} rows={dispatchers} keyOf={({ name }) => name} empty={empty} />;
+  return (
+    <Table
+      label={terms().pluralTitle}
+      columns={columns()}
+      rows={dispatchers}
+      keyOf={({ name }) => name}
+      empty={empty}
+    />
+  );
 }

@@ -3,6 +3,7 @@ import type { DispatcherRequest, DispatcherView } from '../../../admin-api/index
 import { ApiError, path, send } from '../../api/client.js';
 import { useLive } from '../../state/live.js';
 import { go, links } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
 import { Field, optionalNumber, useFields } from '../../ui/fields.js';
 import { FormDialog } from '../../ui/form-dialog.js';
 import { toast } from '../../ui/toasts.js';
@@ -82,7 +83,7 @@ export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherVie
 
   return (
     <FormDialog
-      title={dispatcher ? `Edit ${dispatcher.name}` : 'Add a dispatcher'}
+      title={dispatcher ? `Edit ${dispatcher.name}` : `Add a ${terms().isOfListeners ? 'webhook' : 'dispatcher'}`}
       submit={dispatcher ? 'Save' : 'Add'}
       onSubmit={save}
     >

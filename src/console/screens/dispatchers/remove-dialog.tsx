@@ -4,6 +4,7 @@ import type { DispatcherView } from '../../../admin-api/index.js';
 import { path, send } from '../../api/client.js';
 import { plural } from '../../format/numbers.js';
 import { go, links, withQuery } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
 import { FormDialog } from '../../ui/form-dialog.js';
 import { toast } from '../../ui/toasts.js';
 
@@ -18,8 +19,9 @@ export function RemoveDialog({
     go(links.dispatchers);
     toast(`Removed ${name}.`);
   };
+  const { noun } = terms(name);
   return (
-    <FormDialog title={`Remove ${name}?`} submit="Remove dispatcher" isDestructive onSubmit={remove}>
+    <FormDialog title={`Remove ${name}?`} submit={`Remove ${noun}`} isDestructive onSubmit={remove}>
       <p>
         It stops delivering {plural(topicCount, 'topic')}, and leaves <strong>{plural(lag, 'message')}</strong>{' '}
         undelivered.
@@ -30,8 +32,8 @@ export function RemoveDialog({
       </label>
       <p class="hint">
         {forgets
-          ? 'Retention may delete the undelivered messages. A new dispatcher of this name starts over.'
-          : 'The checkpoints keep holding retention back. A new dispatcher of this name continues from them.'}
+          ? `Retention may delete the undelivered messages. A new ${noun} of this name starts over.`
+          : `The checkpoints keep holding retention back. A new ${noun} of this name continues from them.`}
       </p>
     </FormDialog>
   );

@@ -4,6 +4,7 @@ import { get, path, send } from '../../api/client.js';
 import { useIdempotencyKey } from '../../api/idempotency-key.js';
 import { ONCE, useLoad } from '../../api/use-load.js';
 import { plural } from '../../format/numbers.js';
+import { terms } from '../../state/terms.js';
 import { Field, optionalNumber, useFields } from '../../ui/fields.js';
 import { FormDialog } from '../../ui/form-dialog.js';
 import { Notice } from '../../ui/notice.js';
@@ -44,7 +45,8 @@ export function ReplayDialog({ dispatcher: { name, topics } }: { readonly dispat
       onSubmit={replay}
     >
       <p class="muted">
-        A replay sends stored messages to the consumer again, beside live delivery. The checkpoint does not move.
+        A replay sends stored messages to the {terms(name).consumer} again, beside live delivery. The checkpoint does
+        not move.
       </p>
       <Field label="Topic" isRequired isCode suggestions={names} {...bind('topic')} />
       <PositionField label="From" kind={bind('fromKind')} value={bind('from')} />

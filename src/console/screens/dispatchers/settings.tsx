@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import { endpointFacts, type DispatcherView } from '../../../admin-api/index.js';
 import { bytes, count, plural } from '../../format/numbers.js';
 import { duration } from '../../format/time.js';
+import { terms } from '../../state/terms.js';
 import { Card } from '../../ui/card.js';
 import { Chips } from '../../ui/chips.js';
 import { Facts } from '../../ui/facts.js';
@@ -13,11 +14,12 @@ const SOURCES: Record<DispatcherView['source'], string> = {
 };
 
 export function Settings({
-  dispatcher: { settings, source, counters, nodes },
+  dispatcher: { name, settings, source, counters, nodes },
 }: {
   readonly dispatcher: DispatcherView;
 }): VNode {
   const { host, url, target, patterns, start, timeoutMs, maxResends, backoff, batch } = settings;
+  const { isOfListeners, resends, nacks, noVerdict } = terms(name);
   const batchBytes = batch?.maxBytes === undefined ? '' : ` or ${bytes(batch.maxBytes)}`;
   return (
     <div class="columns">
@@ -25,13 +27,13 @@ export function Settings({
         <div class="card-body">
           <Facts
             items={[
-              ['Consumer', target ?? url ?? host],
+              ['Consumer', isOfListeners ? undefined : (target ?? url ?? host)],
               ['Patterns', <Chips values={patterns} />],
               ['Defined in', SOURCES[source]],
               ['Nodes', nodes && <Chips values={nodes} />],
               ['Start', start],
               ['Timeout', timeoutMs && duration(timeoutMs)],
-              ['Resends after a NACK', maxResends],
+              [resends, maxResends],
               ...endpointFacts(settings),
               [
                 'Backoff',
@@ -49,8 +51,8 @@ export function Settings({
               ['Delivered', count(counters.delivered)],
               ['Filtered out', count(counters.filtered)],
               ['Expired', count(counters.expired)],
-              ['NACKs', count(counters.nacked)],
-              ['Invalid or no response', count(counters.improper)],
+              [nacks, count(counters.nacked)],
+              [noVerdict, count(counters.improper)],
               ['Dead letters written', count(counters.deadLettered)],
               ['Dead letters passed', count(counters.passed)],
               ['Corrupt and skipped', count(counters.skippedCorrupt)],

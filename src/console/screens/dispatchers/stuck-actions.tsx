@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import type { DispatcherView, StuckMessage } from '../../../admin-api/index.js';
 import { path, send } from '../../api/client.js';
 import { now } from '../../state/live.js';
+import { terms } from '../../state/terms.js';
 import { Button } from '../../ui/button.js';
 import { FormDialog } from '../../ui/form-dialog.js';
 import { dialog } from '../../ui/modal.js';
@@ -31,7 +32,7 @@ export function RetryButton({
       icon="retry"
       isSmall
       scope="operate"
-      unavailable={dispatcher.paused ? 'Resume the dispatcher first.' : undefined}
+      unavailable={dispatcher.paused ? `Resume the ${terms(dispatcher.name).noun} first.` : undefined}
       onClick={retry}
     >
       {topic === undefined ? 'Retry now' : 'Retry'}

@@ -5,6 +5,7 @@ import { duration } from '../../format/time.js';
 import { visible } from '../../format/visible.js';
 import { now } from '../../state/live.js';
 import { links } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
 import { Badge, type Tone } from '../../ui/badge.js';
 import { Card } from '../../ui/card.js';
 import { Empty } from '../../ui/empty.js';
@@ -100,7 +101,7 @@ export function Subscriptions({ dispatcher }: { readonly dispatcher: DispatcherD
   const topicColumns = items.some(({ node }) => node !== undefined) ? [...TOPIC_COLUMNS, NODE_COLUMN] : TOPIC_COLUMNS;
   const noTopic = (
     <Empty icon="topics" title="No topic matches yet">
-      The dispatcher starts to deliver when a message is published to a topic that matches its patterns.
+      The {terms(dispatcher.name).noun} starts when a message is published to a topic that matches its patterns.
     </Empty>
   );
   return (

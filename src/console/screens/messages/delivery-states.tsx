@@ -11,6 +11,7 @@ import { get, path } from '../../api/client.js';
 import { ONCE, useGet, useLoad } from '../../api/use-load.js';
 import { plural } from '../../format/numbers.js';
 import { links } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
 import { Badge } from '../../ui/badge.js';
 import { Facts } from '../../ui/facts.js';
 import { WhenLoaded } from '../../ui/when-loaded.js';
@@ -28,13 +29,13 @@ export function DeliveryStates({ topic, message }: StateProps): VNode {
     ) : position.isDefined ? (
       <Unfinished topic={topic} message={message} position={position} />
     ) : (
-      <Badge tone="neutral">Dispatcher removed</Badge>
+      <Badge tone="neutral">{terms().title} removed</Badge>
     );
   return (
     <WhenLoaded loaded={useGet<TopicDetail>(path`topics/${topic}`)}>
       {({ positions }) =>
         positions.length === 0 ? (
-          <p class="muted">No dispatcher reads this topic.</p>
+          <p class="muted">No {terms().noun} reads this topic.</p>
         ) : (
           <Facts items={positions.map((position) => [position.dispatcher, stateOf(position)])} />
         )

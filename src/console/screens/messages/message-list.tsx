@@ -3,6 +3,7 @@ import type { MessageView, Page } from '../../../admin-api/index.js';
 import { path } from '../../api/client.js';
 import { searchPages } from '../../api/search-pages.js';
 import { ONCE, useLoad } from '../../api/use-load.js';
+import { handlerEventOf } from '../../format/handler-event.js';
 import { contentPreview } from '../../format/json.js';
 import { bytes } from '../../format/numbers.js';
 import { visible } from '../../format/visible.js';
@@ -13,12 +14,16 @@ import { PAGE_SIZE, Pager } from '../../ui/pager.js';
 import { type Column, Table } from '../../ui/table.js';
 import { Time } from '../../ui/time.js';
 import { WhenLoaded } from '../../ui/when-loaded.js';
+import { EventName } from './event-name.js';
 import { loadLatest, PARAMETER_OF } from './load-messages.js';
 
 const TAIL_MS = 1000;
+const PREVIEW_LENGTH = 200;
+/** In the message of a durable handler. */
+const ARGUMENTS = { name: 'args', depth: 2 };
 const NEXT_LABELS: Readonly<Record<string, string>> = { '': 'Older', offset: 'Next', time: 'Next' };
 
-const COLUMNS: readonly Column<MessageView>[] = [
+const columnsOf = (topic: string): readonly Column<MessageView>[] => [
   {
     title: 'Offset',
     kind: 'narrow',
@@ -48,11 +53,7 @@ const COLUMNS: readonly Column<MessageView>[] = [
     title: 'Content',
     kind: 'fill',
     cell: ({ message }) =>
-      message === null ? (
-        <Badge tone="danger">Corrupt</Badge>
-      ) : (
-        <span class="mono">{visible(contentPreview(message, 200))}</span>
-      ),
+      message === null ? <Badge tone="danger">Corrupt</Badge> : <Preview topic={topic} message={message} />,
   },
   { title: 'Size', kind: 'number', isOptional: true, cell: (row) => <span class="muted">{bytes(row.bytes)}</span> },
 ];
@@ -76,7 +77,7 @@ export function MessageList({ topic }: { readonly topic: string }): VNode {
         <>
           <Table
             label="Messages"
-            columns={COLUMNS}
+            columns={columnsOf(topic)}
             rows={items}
             keyOf={({ offset }) => offset}
             empty={<NoMessages isSearch={parameter !== undefined} hasMore={next !== null} />}
@@ -85,6 +86,17 @@ export function MessageList({ topic }: { readonly topic: string }): VNode {
         </>
       )}
     </WhenLoaded>
+  );
+}
+
+function Preview({ topic, message }: { readonly topic: string; readonly message: string }): VNode {
+  const event = handlerEventOf(topic, message);
+  const text = contentPreview(message, PREVIEW_LENGTH, event && ARGUMENTS);
+  return (
+    <>
+      <EventName event={event} />
+      <span class="mono">{visible(text)}</span>
+    </>
   );
 }
 

@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import type { MessageView } from '../../../admin-api/index.js';
 import { path } from '../../api/client.js';
 import { ONCE, useGet } from '../../api/use-load.js';
+import { handlerEventOf } from '../../format/handler-event.js';
 import { plural } from '../../format/numbers.js';
 import { links, setQuery } from '../../state/route.js';
 import { Code } from '../../ui/code.js';
@@ -11,6 +12,7 @@ import { Notice } from '../../ui/notice.js';
 import { Time } from '../../ui/time.js';
 import { WhenLoaded } from '../../ui/when-loaded.js';
 import { DeliveryStates } from './delivery-states.js';
+import { eventFacts } from './event-name.js';
 
 export function MessagePanel({ topic, offset }: { readonly topic: string; readonly offset: string }): VNode {
   const loaded = useGet<MessageView>(path`topics/${topic}/messages/${Number(offset)}`, {}, ONCE);
@@ -23,6 +25,7 @@ export function MessagePanel({ topic, offset }: { readonly topic: string; readon
               <Facts
                 items={[
                   ['Topic', <a href={links.topic(topic)}>{topic}</a>],
+                  ...eventFacts(handlerEventOf(topic, view.message)),
                   ['Stored', <Time at={view.timestamp} />],
                   ['Id', view.id],
                   ['Key', view.key],

@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import type { PublishResponse } from '../../../admin-api/index.js';
 import { send } from '../../api/client.js';
 import { links } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
 import { Field, useFields } from '../../ui/fields.js';
 import { FormDialog } from '../../ui/form-dialog.js';
 import { toast } from '../../ui/toasts.js';
@@ -24,7 +25,7 @@ export function PublishDialog({ topic }: { readonly topic: string }): VNode {
         isRequired
         isCode
         suggestions={useTopicNames(values.topic)}
-        hint="Every dispatcher that matches the topic delivers the message to its consumer."
+        hint={`Every ${terms().noun} that matches the topic gets the message.`}
         {...bind('topic')}
       />
       <Field

@@ -3,13 +3,14 @@ import type { NodeView, Page } from '../../../admin-api/index.js';
 import { useGet } from '../../api/use-load.js';
 import { count } from '../../format/numbers.js';
 import { visible } from '../../format/visible.js';
+import { terms } from '../../state/terms.js';
 import { Card } from '../../ui/card.js';
 import { Chips } from '../../ui/chips.js';
 import { type Column, Table } from '../../ui/table.js';
 import { Time } from '../../ui/time.js';
 import { WhenLoaded } from '../../ui/when-loaded.js';
 
-const COLUMNS: readonly Column<NodeView>[] = [
+const columns = (): readonly Column<NodeView>[] => [
   {
     title: 'Node',
     cell: ({ id, host, pid, isUnresponsive }) => (
@@ -21,7 +22,7 @@ const COLUMNS: readonly Column<NodeView>[] = [
     ),
   },
   {
-    title: 'Topics by dispatcher',
+    title: `Topics by ${terms().noun}`,
     cell: ({ dispatchers }) => listOf(dispatchers.map(({ name, topics }) => `${name}: ${count(topics)}`)),
   },
   { title: 'Roles', cell: ({ roles }) => listOf(roles) },
@@ -37,7 +38,7 @@ export function Nodes({ hasDisk }: { readonly hasDisk: boolean }): VNode | null 
     <Card title="Nodes">
       <WhenLoaded loaded={loaded}>
         {({ items }) => (
-          <Table isStacked label="Nodes" columns={COLUMNS} rows={items} keyOf={({ id }) => id} empty={empty} />
+          <Table isStacked label="Nodes" columns={columns()} rows={items} keyOf={({ id }) => id} empty={empty} />
         )}
       </WhenLoaded>
     </Card>

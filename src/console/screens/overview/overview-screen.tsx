@@ -7,6 +7,7 @@ import { duration } from '../../format/time.js';
 import { useLive } from '../../state/live.js';
 import { links } from '../../state/route.js';
 import { hasOnlyQueues } from '../../state/session.js';
+import { terms } from '../../state/terms.js';
 import { Card } from '../../ui/card.js';
 import { Screen } from '../../ui/screen.js';
 import { Stats } from '../../ui/stats.js';
@@ -68,7 +69,7 @@ function BrokerOverview(): VNode {
         <LagChart samples={samples} />
       </div>
       <Card
-        title="Dispatchers by lag age"
+        title={`${terms().pluralTitle} by lag age`}
         actions={
           dispatchers.length > SHOWN_DISPATCHERS && <a href={links.dispatchers}>All {count(dispatchers.length)}</a>
         }

@@ -5,6 +5,7 @@ import { visible } from '../../format/visible.js';
 import { useLive } from '../../state/live.js';
 import { links } from '../../state/route.js';
 import { hasOnlyQueues } from '../../state/session.js';
+import { terms } from '../../state/terms.js';
 import { Button } from '../../ui/button.js';
 import { Card } from '../../ui/card.js';
 import { Icon } from '../../ui/icon.js';
@@ -12,10 +13,9 @@ import { Notice } from '../../ui/notice.js';
 
 const SHOWN_AT_FIRST = 5;
 
-const TITLES: Record<OverviewProblem['kind'], string> = {
+const TITLES: Record<Exclude<OverviewProblem['kind'], 'stuck'>, string> = {
   storage: 'Storage',
   disk: 'Disk space',
-  stuck: 'Stuck consumer',
   absent: 'Not running',
   unresponsive: 'Blocked process',
   'dead-letters': 'Dead letters',
@@ -43,6 +43,10 @@ export function isAboutQueues({ kind }: OverviewProblem): boolean {
   return kind in QUEUE_LINKS;
 }
 
+function titleOf({ kind, dispatcher }: OverviewProblem): string {
+  return kind === 'stuck' ? `Stuck ${terms(dispatcher).consumer}` : TITLES[kind];
+}
+
 function linkOf({ kind, topic, dispatcher, queue }: OverviewProblem, { journals, bytes }: Overview): string {
   const linkOfQueue = QUEUE_LINKS[kind];
   if (linkOfQueue !== undefined) return queue === undefined ? links.queues : linkOfQueue(queue);
@@ -66,7 +70,7 @@ export function Problems({ problems }: { readonly problems: readonly OverviewPro
     return (
       <Notice kind="ok">
         <strong>No problems.</strong>
-        {!hasOnlyQueues() && ' No consumer is stuck, and no dead letter is open.'}
+        {!hasOnlyQueues() && ` No ${terms().consumer} is stuck, and no dead letter is open.`}
         {overview.queues && ' No job queue needs attention.'}
       </Notice>
     );
@@ -83,7 +87,7 @@ export function Problems({ problems }: { readonly problems: readonly OverviewPro
           <li key={keyOf(problem)}>
             <a class={problem.severity} href={linkOf(problem, overview)}>
               <Icon name={problem.severity} />
-              <strong>{TITLES[problem.kind]}</strong>
+              <strong>{titleOf(problem)}</strong>
               <div>
                 <span>{visible(problem.message)}</span>
                 {problem.advice !== undefined && <span class="advice">{problem.advice}</span>}

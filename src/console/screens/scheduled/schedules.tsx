@@ -1,10 +1,13 @@
 import type { VNode } from 'preact';
-import type { Page, ScheduleRun, ScheduleView } from '../../../admin-api/index.js';
+import type { Page, ScheduleOutcome, ScheduleRun, ScheduleView } from '../../../admin-api/index.js';
 import { path, send } from '../../api/client.js';
 import { useIdempotencyKey } from '../../api/idempotency-key.js';
 import { useGet } from '../../api/use-load.js';
+import { duration } from '../../format/time.js';
 import { visible } from '../../format/visible.js';
-import { useRoute } from '../../state/route.js';
+import { links, useRoute } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
+import { Badge } from '../../ui/badge.js';
 import { Button } from '../../ui/button.js';
 import { Card } from '../../ui/card.js';
 import { Empty } from '../../ui/empty.js';
@@ -43,8 +46,9 @@ const COLUMNS: readonly Column<ScheduleView>[] = [
       </>
     ),
   },
+  { title: 'Last run', cell: ({ lastRun }) => (lastRun === undefined ? '–' : <LastRun run={lastRun} />) },
   {
-    title: 'Last',
+    title: 'Last due',
     kind: 'number',
     isOptional: true,
     cell: ({ lastAt }) => <Time at={lastAt ?? undefined} isRelative />,
@@ -111,14 +115,32 @@ export function Schedules(): VNode {
   );
 }
 
+function LastRun({ run: { startedAt, durationMs, error } }: { readonly run: ScheduleOutcome }): VNode {
+  return (
+    <>
+      {error === undefined ? <Badge tone="good">Succeeded</Badge> : <Badge tone="danger">Failed</Badge>}
+      <div class="muted">
+        <Time at={startedAt} isRelative />
+        {durationMs !== undefined && `, took ${duration(durationMs)}`}
+      </div>
+    </>
+  );
+}
+
 function Notices({ schedule }: { readonly schedule: ScheduleView }): VNode {
-  const { name, problem = '', failure, conflict, warning } = schedule;
+  const { name, problem = '', failure, conflict, warning, lastRun } = schedule;
   return (
     <>
       {failure && (
         <Notice kind="error">
           <strong>{name}</strong> has been failing since <Time at={failure.since} />: {visible(problem)}.{' '}
           {failure.remedy}.
+        </Notice>
+      )}
+      {lastRun?.error !== undefined && (
+        <Notice kind="error">
+          The last run of <strong>{name}</strong> failed in the {terms(lastRun.dispatcher).noun}{' '}
+          <a href={links.dispatcher(lastRun.dispatcher)}>{lastRun.dispatcher}</a>: {visible(lastRun.error)}
         </Notice>
       )}
       {[conflict, warning].map(

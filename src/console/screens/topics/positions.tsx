@@ -4,6 +4,7 @@ import { path, send } from '../../api/client.js';
 import { count, plural } from '../../format/numbers.js';
 import { useLive } from '../../state/live.js';
 import { links } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
 import { Button } from '../../ui/button.js';
 import { Card } from '../../ui/card.js';
 import { Empty } from '../../ui/empty.js';
@@ -15,12 +16,12 @@ import { toast } from '../../ui/toasts.js';
 
 /** How far each dispatcher has come between the topic's first and next offset. */
 export function Positions({ topic: { first, next, positions } }: { readonly topic: TopicDetail }): VNode {
-  // A live dispatcher keeps its checkpoint in a topic that it no longer matches. Forgetting it would affect every topic.
+  // A live dispatcher keeps its checkpoint in a topic that it no longer matches. Forgetting it would affect all topics.
   const live = new Set(useLive().overview.dispatchers.map(({ name }) => name));
   const lagOf = ({ nextOffset }: TopicPosition): number => Math.max(next - Math.max(nextOffset, first), 0);
   const columns: Column<TopicPosition>[] = [
     {
-      title: 'Dispatcher',
+      title: terms().title,
       cell: (position) =>
         position.isDefined || live.has(position.dispatcher) ? (
           <a class="row-link" href={links.dispatcher(position.dispatcher)}>
@@ -57,14 +58,14 @@ export function Positions({ topic: { first, next, positions } }: { readonly topi
     { title: 'Lag', kind: 'number', cell: (position) => count(lagOf(position)) },
   ];
   const empty = (
-    <Empty icon="dispatchers" title="No dispatcher reads this topic">
-      Its messages are stored. A dispatcher with a matching pattern can deliver them later.
+    <Empty icon="dispatchers" title={`No ${terms().noun} reads this topic`}>
+      Its messages are stored. A {terms().noun} with a matching pattern can get them later.
     </Empty>
   );
   return (
-    <Card title="Dispatcher positions">
+    <Card title={`${terms().title} positions`}>
       <Table
-        label="Dispatcher positions"
+        label={`${terms().title} positions`}
         columns={columns}
         rows={positions}
         keyOf={({ dispatcher }) => dispatcher}

@@ -2,6 +2,7 @@ import type { Holder, TopicView } from '../../../admin-api/index.js';
 import { bytes } from '../../format/numbers.js';
 import { duration } from '../../format/time.js';
 import { links } from '../../state/route.js';
+import { terms } from '../../state/terms.js';
 
 export function policyText({ retention: policy, isRetentionUnknown }: TopicView): string {
   if (isRetentionUnknown) return 'Unknown until the application runs';
@@ -15,12 +16,12 @@ export function policyText({ retention: policy, isRetentionUnknown }: TopicView)
   return `Keep ${limits.filter(Boolean).join(' or ')}`;
 }
 
-export const HOLDER_KINDS: Record<Holder['kind'], string> = {
-  dispatcher: 'Dispatcher',
-  checkpoint: 'Checkpoint of a removed dispatcher',
+export const holderKinds = (): Record<Holder['kind'], string> => ({
+  dispatcher: terms().title,
+  checkpoint: `Checkpoint of a removed ${terms().noun}`,
   job: 'Running task',
   'dead-letter': 'Open dead letter',
-};
+});
 
 export function holderLink({ kind, name }: Holder): string | undefined {
   if (kind === 'checkpoint') return undefined;

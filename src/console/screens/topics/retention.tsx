@@ -1,12 +1,13 @@
 import type { VNode } from 'preact';
 import type { Holder, TopicDetail } from '../../../admin-api/index.js';
 import { plural } from '../../format/numbers.js';
+import { terms } from '../../state/terms.js';
 import { Card } from '../../ui/card.js';
 import { Chips } from '../../ui/chips.js';
 import { Facts } from '../../ui/facts.js';
 import { Notice } from '../../ui/notice.js';
 import { type Column, Table } from '../../ui/table.js';
-import { HOLDER_KINDS, holderLink, policyText } from './retention-text.js';
+import { holderKinds, holderLink, policyText } from './retention-text.js';
 
 const HOLDER_COLUMNS: readonly Column<Holder>[] = [
   {
@@ -22,7 +23,7 @@ const HOLDER_COLUMNS: readonly Column<Holder>[] = [
       );
     },
   },
-  { title: 'Kind', cell: ({ kind }) => <span class="muted">{HOLDER_KINDS[kind]}</span> },
+  { title: 'Kind', cell: ({ kind }) => <span class="muted">{holderKinds()[kind]}</span> },
   { title: 'From offset', kind: 'number', cell: ({ offset }) => offset },
 ];
 
@@ -60,7 +61,7 @@ export function Retention({ topic }: { readonly topic: TopicDetail }): VNode {
           columns={HOLDER_COLUMNS}
           rows={heldBy}
           keyOf={({ kind, name }) => `${kind}/${name}`}
-          empty={<p class="card-body muted">No dispatcher, task or dead letter still needs a stored message.</p>}
+          empty={<p class="card-body muted">No {terms().noun}, task or dead letter still needs a stored message.</p>}
         />
       </Card>
     </div>
