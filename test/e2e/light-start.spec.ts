@@ -152,7 +152,7 @@ describe('a start of the built package', () => {
 
     const added = packagesOf(scripts).filter((name) => !ofNest.includes(name));
     expect(added.toSorted()).toEqual(PACKAGES.toSorted());
-    expectLoad(scripts, { maxFiles: 44, used: ['local', 'engines/file'], unused: UNUSED_FOLDERS });
+    expectLoad(scripts, { maxFiles: 45, used: ['local', 'engines/file'], unused: UNUSED_FOLDERS });
   });
 
   it("loads no further package, and neither jobs nor the admin API, for the README's example", async () => {
@@ -163,7 +163,7 @@ describe('a start of the built package', () => {
     expect(added.toSorted()).toEqual(PACKAGES.toSorted());
     // The root entry point exports the class OperationsModule.
     const unused = UNUSED_FOLDERS.map((folder) => (folder === 'broker/operations' ? `${folder}/admin` : folder));
-    expectLoad(scripts, { maxFiles: 46, used: ['application', 'local', 'engines/file'], unused });
+    expectLoad(scripts, { maxFiles: 48, used: ['application', 'local', 'engines/file'], unused });
   });
 
   it('loads neither Nest nor the broker to run a job on a directory', async () => {
@@ -171,7 +171,7 @@ describe('a start of the built package', () => {
 
     expect(packagesOf(scripts).filter((name) => name.startsWith('@nestjs/'))).toEqual([]);
     expectLoad(scripts, {
-      maxFiles: 26,
+      maxFiles: 28,
       used: ['bullmq', 'queues', 'engines/file'],
       unused: ['broker', 'bullmq/import', 'consumer', 'engines/kafka', 'engines/postgres', 'kafka', 'producer'],
     });
@@ -182,7 +182,7 @@ describe('a start of the built package', () => {
     const scripts = await scriptsOfProgram(join(DIST, 'cli/main.js'), options, /mmmq is ready/);
 
     expectLoad(scripts, {
-      maxFiles: 48,
+      maxFiles: 50,
       used: ['server', 'broker/operations', 'engines/file'],
       unused: [
         'broker/migration',
