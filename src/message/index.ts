@@ -6,7 +6,7 @@ export { readDeadLetter, type StoredDeadLetter } from './dead-letter.reader.js';
 export { heldMessageOf, isStoredCopyOf, withDeliverAt } from './held-message.js';
 export { fingerprintOf } from './id-fingerprint.js';
 export { batchDuplicateHeaders, DUPLICATE_HEADERS, duplicatesIn } from './duplicate-headers.js';
-export { headerNameProblem, idProblem } from './field-rules.js';
+export { headerNameProblem, idProblem, keyProblem } from './field-rules.js';
 export { describeLoss } from './lossy-content.js';
 export { LossyContentWarnings } from './lossy-content.warnings.js';
 export { messageOf, type MessageDraft, serializeDraft } from './message.factory.js';

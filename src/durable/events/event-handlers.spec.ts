@@ -125,6 +125,25 @@ describe('@DurableOnEvent', () => {
     expect(calls).toHaveLength(4);
   });
 
+  it.each(['a'.repeat(300), 'two\nlines', '\ud800'])(
+    'orders events by a key that no message may have (%#)',
+    async (key) => {
+      class Crawler {
+        @DurableOnEvent('page', { name: 'crawler', key: (url) => url })
+        async visit(_url: string, text: string): Promise<void> {
+          if (text === 'first') await until(() => calls.includes('other'));
+          calls.push(text);
+        }
+      }
+      const { emitter } = await start([Crawler]);
+      emitter.emit('page', key, 'first');
+      emitter.emit('page', key, 'second');
+      emitter.emit('page', `${key}2`, 'other');
+
+      expect(await delivered()).toEqual(['other', 'first', 'second']);
+    },
+  );
+
   it('stores the emits of every startup and shutdown hook', async () => {
     const hooks = 'onModuleInit onApplicationBootstrap onModuleDestroy beforeApplicationShutdown onApplicationShutdown';
     const counts: number[] = [];

@@ -1,8 +1,10 @@
+import { createHash } from 'node:crypto';
 import { Logger } from '@nestjs/common';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { Reject } from '../../consumer/index.js';
 import { callerTransaction, ErrorCode, errorMessage, MmmqError, requireForCommit } from '../../core/index.js';
 import { LOCAL_SETTINGS, type LocalSettings } from '../../local/index.js';
+import { keyProblem } from '../../message/index.js';
 import { ProduceIndeterminateError, Producer, ProduceRefusedError } from '../../producer/index.js';
 import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
@@ -136,7 +138,9 @@ function keyOf(key: NonNullable<EventDeclaration['key']>, args: readonly unknown
     // An id such as MongoDB's is an object with its own text.
     const text = String(key(...args) ?? '');
     if (text.startsWith('[object ')) throw new TypeError(`it must return a string or a number, but returned ${text}`);
-    return text === '' ? undefined : text;
+    if (text === '') return undefined;
+    // A key often comes from a user, and a long URL or a line break must not lose the event.
+    return keyProblem(text) === undefined ? text : createHash('sha256').update(text).digest('hex');
   } catch (cause) {
     throw new MmmqError(ErrorCode.INVALID_VALUE, `the option key has failed: ${errorMessage(cause)}`, { cause });
   }
