@@ -12,6 +12,11 @@ export interface HandlerDeclaration {
 
 type ByMethod = ReadonlyMap<string, readonly HandlerDeclaration[]>;
 
+/** The metadata of `@EventsHandler` on a class. */
+export const EVENTS_HANDLER_METADATA = '__eventsHandler__';
+/** The metadata of `@OnEvent` and `@Cron` on a method. */
+const IN_MEMORY_METADATA = ['EVENT_LISTENER_METADATA', 'SCHEDULE_CRON_OPTIONS'];
+
 /** @throws {InvalidValueError} if the option `name` is missing or invalid */
 export function checkedName(name: string | undefined, rules: OptionRules): string {
   if (name === undefined) {
@@ -50,12 +55,19 @@ export function declareOnPrototype(prototype: object, method: string, declaratio
   Reflect.defineMetadata(DURABLE_DECLARATIONS, own, prototype);
 }
 
-/** The declarations of a class by method, including inherited ones. For each method, the nearest class applies. */
+/**
+ * The declarations of a class by method, including inherited ones. For each method, the nearest class with a decorator
+ * applies, even if that is Nest's own. Otherwise a subclass that is not converted would run twice.
+ */
 export function declarationsOf(prototype: object | null): ByMethod {
   if (prototype === null || prototype === Object.prototype) return new Map();
   const all = new Map(declarationsOf(Object.getPrototypeOf(prototype) as object | null));
   for (const [method, { value }] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {
-    const declarations = typeof value === 'function' ? declaredOnFunction(value as object) : [];
+    if (typeof value !== 'function') continue;
+    if (method === 'constructor' && Reflect.getOwnMetadata(EVENTS_HANDLER_METADATA, value) !== undefined)
+      all.delete('handle');
+    if (IN_MEMORY_METADATA.some((key) => Reflect.hasOwnMetadata(key, value))) all.delete(method);
+    const declarations = declaredOnFunction(value);
     if (declarations.length > 0) all.set(method, declarations);
   }
   for (const [method, declarations] of declaredOnPrototype(prototype)) all.set(method, declarations);

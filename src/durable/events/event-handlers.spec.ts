@@ -144,6 +144,19 @@ describe('@DurableOnEvent', () => {
     },
   );
 
+  it('does not apply to an override that has @OnEvent', async () => {
+    class InMemory extends Ledger {
+      @OnEvent('order:placed')
+      override book(): void {
+        calls.push('in memory');
+      }
+    }
+    class Heir extends Ledger {}
+    (await start([InMemory, Heir])).emitter.emit('order:placed', 7);
+
+    expect(await delivered()).toEqual(['in memory', [7]]);
+  });
+
   it('stores the emits of every startup and shutdown hook', async () => {
     const hooks = 'onModuleInit onApplicationBootstrap onModuleDestroy beforeApplicationShutdown onApplicationShutdown';
     const counts: number[] = [];
@@ -301,6 +314,33 @@ describe('@DurableEventsHandler', () => {
 
     expect(inMemory).toEqual([1, 2]);
     expect(await delivered()).toStrictEqual([new Placed(1), new Placed(2), 'gift 4']);
+  });
+
+  it('replaces the @EventsHandler of a base class, and is replaced by that of a subclass', async () => {
+    class Paid {}
+    class Shipped {}
+    @EventsHandler(Placed)
+    class Base {
+      handle(event: object): void {
+        calls.push(`${this.constructor.name} ${event.constructor.name}`);
+      }
+    }
+    @DurableEventsHandler(Paid, { name: 'durable' })
+    class Durable extends Base {}
+    @EventsHandler(Shipped)
+    class InMemory extends Durable {}
+    @DurableEventsHandler(Paid, { name: 'both' })
+    @EventsHandler(Shipped)
+    class Both extends Base {}
+    (await start([Base, Durable, InMemory, Both])).bus.publishAll([new Placed(1), new Paid(), new Shipped()]);
+
+    expect((await delivered()).sort()).toEqual([
+      'Base Placed',
+      'Both Paid',
+      'Both Shipped',
+      'Durable Paid',
+      'InMemory Shipped',
+    ]);
   });
 
   it("keeps the results of the application's own publisher", async () => {

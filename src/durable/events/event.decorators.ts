@@ -1,7 +1,13 @@
 import { Injectable, type ScopeOptions } from '@nestjs/common';
 import { isObject, OptionRules } from '../../common/options/index.js';
 import { InvalidValueError } from '../../core/index.js';
-import { checkedName, declareHandler, declareOnPrototype, type HandlerDeclaration } from '../declarations.js';
+import {
+  checkedName,
+  declareHandler,
+  declareOnPrototype,
+  EVENTS_HANDLER_METADATA,
+  type HandlerDeclaration,
+} from '../declarations.js';
 import type { PayloadClass } from '../payload/index.js';
 
 /** Options of `@DurableOnEvent`. */
@@ -101,6 +107,9 @@ export function DurableEventsHandler<EventClass extends PayloadClass>(
     if (typeof target !== 'function') throw new InvalidValueError(decorator, common.name, 'must decorate a class');
     const { scope, durable = false } = options;
     if (scope !== undefined) Injectable({ scope, durable })(target);
+    // Otherwise the class would inherit the `@EventsHandler` of its base class, and get those events too.
+    if (!Reflect.hasOwnMetadata(EVENTS_HANDLER_METADATA, target))
+      Reflect.defineMetadata(EVENTS_HANDLER_METADATA, undefined, target);
     declareOnPrototype(target.prototype as object, 'handle', declaration);
   };
 }
