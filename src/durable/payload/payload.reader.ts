@@ -2,6 +2,8 @@ import { Reject } from '../../consumer/index.js';
 import { ERROR_FIELDS, type Fields, originalKey, VALUE_TYPES } from './format.js';
 import type { PayloadClasses } from './payload-classes.js';
 
+const BUILT_IN_ERRORS = [AggregateError, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
+
 /**
  * Restores what `writePayload` has returned. It calls no constructor and no setter of the application.
  * @throws {Reject} if a stored class or type is unknown
@@ -51,7 +53,7 @@ class PayloadReader {
 
   private object(stored: Fields): object {
     const isError = stored['$type'] === 'Error';
-    const object = this.blank(stored['$class'] as string | undefined, isError) as Fields;
+    const object = this.blank(stored, isError) as Fields;
     this.objects.push(object);
     for (const storedKey of Object.keys(stored)) {
       const key = originalKey(storedKey);
@@ -64,8 +66,9 @@ class PayloadReader {
     return object;
   }
 
-  private blank(className: string | undefined, isError: boolean): object {
-    if (className === undefined) return isError ? new Error() : {};
+  private blank(stored: Fields, isError: boolean): object {
+    const className = stored['$class'] as string | undefined;
+    if (className === undefined) return isError ? builtInError(stored['name']) : {};
     const type = this.classes.named(className);
     if (type === undefined) {
       const remedy = 'add a class with that name to the option classes, and redrive the dead letter';
@@ -76,4 +79,9 @@ class PayloadReader {
     // The methods of decimal.js need the field that the writer has left out.
     return Object.hasOwn(prototype, 'constructor') ? instance : Object.assign(instance, { constructor: type });
   }
+}
+
+function builtInError(name: unknown): object {
+  const { prototype } = BUILT_IN_ERRORS.find((type) => type.name === name) ?? Error;
+  return Object.setPrototypeOf(new Error(), prototype) as object;
 }

@@ -125,6 +125,23 @@ describe('a payload', () => {
     ]);
   });
 
+  it('keeps the class of a built-in error', () => {
+    const { arrived } = send([new TypeError('a'), new AggregateError([new RangeError('b')]), new Error('c')]);
+
+    expect(arrived.map((error) => error.constructor)).toEqual([TypeError, AggregateError, Error]);
+    expect(arrived[1].errors[0]).toBeInstanceOf(RangeError);
+  });
+
+  it('warns that a subclass of Date loses its class and fields', () => {
+    class ZonedDate extends Date {
+      zone = 'Asia/Seoul';
+    }
+
+    expect(send([new ZonedDate(0)], [ZonedDate]).warnings).toEqual([
+      'args[0] is an instance of ZonedDate, and arrives as a plain Date',
+    ]);
+  });
+
   it("keeps Prisma's Decimal", () => {
     expect(String(send([new Decimal('1.10')], [Decimal]).arrived[0].plus(1))).toBe('2.1');
   });

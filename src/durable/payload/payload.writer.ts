@@ -94,6 +94,9 @@ class PayloadWriter {
     const position = this.positions.get(value);
     if (position !== undefined) return { $type: 'ref', value: position };
     const type = builtInTypeOf(value);
+    // Fake timers have a subclass too, but its instances have no fields.
+    if (type === 'Date' && Object.keys(value).length > 0)
+      this.warn(`is an instance of ${value.constructor.name}, and arrives as a plain Date`);
     if (VALUE_TYPES.has(type)) return this.text(type, value);
     this.positions.set(value, this.positions.size);
     switch (type) {
