@@ -11,12 +11,13 @@ type Client = Parameters<NonNullable<MmmqConnectionOptions['onClient']>>[0];
 
 /** Shuts down BullMQ's objects on the connection of one application. Those on other connections stay untouched. */
 export class JobShutdown {
-  readonly #workers = new Map<Worker, Client['supervisor']>();
+  readonly #workers = new Map<Worker, Client>();
   readonly #others = new Set<QueueBase>();
   #rejecting: NodeJS.Timeout | undefined;
 
-  readonly onClient = ({ owner, isWorker, session, supervisor }: Client): void => {
-    if (isWorker) this.#workers.set(owner as Worker, supervisor);
+  readonly onClient = (client: Client): void => {
+    const { owner, isWorker, session } = client;
+    if (isWorker) this.#workers.set(owner as Worker, client);
     else this.#others.add(owner);
     session.once('close', () => (isWorker ? this.#workers : this.#others).delete(owner as Worker));
   };
@@ -29,11 +30,11 @@ export class JobShutdown {
    */
   async drain(graceMs: number): Promise<string[]> {
     const busy = await Promise.all(
-      Array.from(this.#workers, async ([worker, supervisor]) => {
+      Array.from(this.#workers, async ([worker, { supervisor, pauseForShutdown }]) => {
         const deadlineMs = supervisor?.startShutdownDeadline();
         const limitMs = deadlineMs === undefined ? graceMs : Math.min(deadlineMs + MARGIN_MS, MAX_TIMER_MS);
         // BullMQ ignores a second `close`, so ours would disarm the application's `close(true)`.
-        return (await endsWithin(worker.closing ?? worker.pause(), limitMs)) ? [] : [worker.name];
+        return (await endsWithin(worker.closing ?? pauseForShutdown(worker), limitMs)) ? [] : [worker.name];
       }),
     );
     this.#rejecting = setInterval(() => this.#rejectWaits(), Math.max(graceMs, MARGIN_MS)).unref();

@@ -320,4 +320,5 @@ export interface ConnectionClient {
   readonly isWorker: boolean;
   readonly session: { once(event: 'close', listener: () => void): unknown };
   readonly supervisor: { startShutdownDeadline(): number | undefined } | undefined;
+  readonly pauseForShutdown: (worker: Worker) => Promise<void>;
 }

@@ -19,6 +19,7 @@ import { MmmqBackend } from './mmmq.backend.js';
 import { wrapPlainAdds } from './plain-adds.js';
 import { Session } from './session.js';
 import { logUnheardErrors } from './unheard-errors.js';
+import { pauseForShutdown } from './worker-internals.js';
 import type { OwnerOptions } from './working.backend.js';
 
 const DEFAULT_PREFIX = 'bull';
@@ -70,7 +71,7 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   detachLoops(this, settings);
   if (isWorker && this !== undefined) prepareWorker(this as bullmq.Worker, options.connection);
   if (this !== undefined)
-    options.connection.onClient?.({ owner: this as bullmq.QueueBase, isWorker, session, supervisor });
+    options.connection.onClient?.({ owner: this as bullmq.QueueBase, isWorker, session, supervisor, pauseForShutdown });
   logUnheardErrors(this, name);
   return backend;
 };

@@ -18,6 +18,8 @@ export interface WorkerInternals extends Pick<Worker, 'id' | 'concurrency' | 'cl
    * Early versions of BullMQ 6 hide it.
    */
   readonly mainLoopQueue?: { numTotal(): number; add(job: Promise<unknown>): void } | null;
+  /** Ends when a paused or closing worker has no active job. */
+  readonly mainLoopRunning?: Promise<void> | null;
   moveToActive(token: string, name: string | undefined): Promise<unknown>;
 }
 
@@ -29,4 +31,17 @@ export function internalsOf(given: unknown, feature: string): WorkerInternals {
   const worker = given as WorkerInternals | undefined;
   if (typeof worker?.callProcessJob !== 'function') throw noProcessorMethod(feature);
   return worker;
+}
+
+/**
+ * Pauses the worker, and waits for its active jobs. BullMQ's `pause()` does not wait if the worker is paused already.
+ * From now on it does, because the application may pause the worker too, before or after this call.
+ */
+export function pauseForShutdown(worker: Worker): Promise<void> {
+  const pause = worker.pause.bind(worker);
+  worker.pause = async (doNotWaitActive) => {
+    await pause(doNotWaitActive);
+    if (doNotWaitActive !== true) await (worker as unknown as WorkerInternals).mainLoopRunning;
+  };
+  return worker.pause();
 }

@@ -211,9 +211,66 @@ describe('a job that outlasts the grace period', () => {
     expect(await countsIn(store)).toMatchObject({ completed: 0, failed: 0 });
   });
 
+  it("is awaited by a hook's pause(), but not by pause(true)", async () => {
+    const events: string[] = [];
+    await closeDuringJob({}, async (job, worker) => {
+      worker.on('completed', () => events.push('job ended'));
+      await worker.pause(true);
+      job.open();
+      await worker.pause();
+      events.push('pool closed');
+    });
+    expect(events).toEqual(['job ended', 'pool closed']);
+  });
+
   it('goes back to its queue before the hooks, with shutdownTimeoutMs', async () => {
     const store = await closeDuringJob({ shutdownTimeoutMs: 50 }, (job) => job.open());
     expect(await countsIn(store)).toEqual({ completed: 0, failed: 0, waiting: 1 });
+  });
+});
+
+describe('a worker that the application controls', () => {
+  async function startMailer(job: Gate, onDestroy: (worker: Worker, events: string[]) => unknown) {
+    const events: string[] = [];
+    @Processor('mail')
+    class Mailer extends WorkerHost {
+      async process(): Promise<void> {
+        events.push('job started');
+        await job.opened;
+        events.push('job ended');
+      }
+
+      onModuleDestroy = () => onDestroy(this.worker, events);
+    }
+    const { app, url } = await start(await newDirectory(), [Mailer]);
+    return { app, url, events, worker: app.get(Mailer).worker };
+  }
+
+  it('ends its active job before the hooks, although it is paused already', async () => {
+    const job = new Gate();
+    const { app, url, events, worker } = await startMailer(job, (_worker, seen) => seen.push('pool closed'));
+    await mailOf(app).add('receipt', {});
+    await until(() => events.includes('job started'));
+    await worker.pause(true);
+
+    const closed = app.close();
+    const status = await statusOf(`${url}/health/ready`).catch(String);
+    job.open();
+    await closed;
+    expect([status, ...events]).toEqual([503, 'job started', 'job ended', 'pool closed']);
+  });
+
+  it('runs the job of a shutdown hook that resumes it', async () => {
+    const job = new Gate();
+    job.open();
+    const { app, events } = await startMailer(job, async (worker, seen) => {
+      if (worker.closing !== undefined) return;
+      await worker.resume();
+      await mailOf(app).add('receipt', {});
+      await until(() => seen.includes('job ended'));
+    });
+    await app.close();
+    expect(events).toEqual(['job started', 'job ended']);
   });
 });
 
