@@ -18,6 +18,7 @@ import { APP_FILTER, APP_GUARD, APP_INTERCEPTOR, BaseExceptionFilter, NestFactor
 import { map, type Observable } from 'rxjs';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
+import type { RequestHandler } from 'express';
 import request from 'supertest';
 import { BrokerModule } from '../../src/broker/broker.module.js';
 import { PublishBodyReader } from '../../src/broker/publish/publish-body.reader.js';
@@ -260,12 +261,45 @@ describe.each(EXPRESS)('An embedded broker on %s', (_platform, adapter) => {
     );
   });
 
-  it('comes before a parser that the adapter had before the application was created', async () => {
-    const parsing = adapter();
-    parsing.useBodyParser('json', false);
-    await shop({ adapter: parsing });
+  describe('whose adapter had middleware before the application was created', () => {
+    function shopBehind(middleware: RequestHandler, existing = adapter()): Promise<void> {
+      existing.use(middleware);
+      return shop({ adapter: existing, configure: (each) => each.useBodyParser('text', { type: '*/*' }) });
+    }
 
-    expect((await post('/messages')).text).toBe(ACK);
+    it('takes the URL and the content type that it has rewritten', async () => {
+      await shopBehind((incoming, _response, next) => {
+        incoming.url = incoming.url.replace('/v1', '');
+        incoming.headers['content-type'] = 'application/json';
+        next();
+      });
+      await post('/v1/messages').expect(200, ACK);
+      await post('/messages').type('text').expect(200);
+    });
+
+    it('lets it reject a request first', async () => {
+      await shopBehind((_incoming, response) => void response.sendStatus(401));
+      await post('/messages').type('text').expect(401);
+    });
+
+    it('leaves it the body, as for a proxy', async () => {
+      await shopBehind((incoming, response) => void incoming.pipe(response));
+      await post('/messages').expect(200, BODY);
+    });
+
+    it('lets it check the body that its parser has kept', async () => {
+      const parsing = adapter();
+      parsing.useBodyParser('json', true);
+      await shopBehind(({ body }, response, next) => (body?.topic ? next() : void response.sendStatus(403)), parsing);
+      await post('/messages').expect(200, ACK);
+    });
+
+    it('explains the fix if its parser has not kept the body', async () => {
+      const parsing = adapter();
+      parsing.useBodyParser('json', false);
+      await shop({ adapter: parsing });
+      await post('/messages').expect(500, /rawBody: true/);
+    });
   });
 
   it('explains the fix when an outer server has consumed the body', async () => {

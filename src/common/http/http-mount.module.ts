@@ -1,15 +1,22 @@
 import { Inject, Injectable, Module, type NestModule } from '@nestjs/common';
-import { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
+import { type AbstractHttpAdapter, ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
 import { settingsError } from '../../core/index.js';
+import { onHttpAdapter } from '../lifecycle/index.js';
 import type { BodyClaim } from './body-claim.js';
 import type { BodyReader } from './body.reader.js';
-import { type ExpressInternals, mountOnExpress } from './express.mount.js';
+import {
+  bodyClaimer,
+  type ExpressInternals,
+  hasOwnMiddleware,
+  type Middleware,
+  mountOnExpress,
+} from './express.mount.js';
 import { type FastifyInstance, mountOnFastify } from './fastify.mount.js';
 import { BATCH_PATH, RoutePaths } from './route-paths.js';
 
 /** The subset of `BrokerExpressAdapter` used here. A directly served route skips body parsers and needs no claim. */
 interface DirectlyServing {
-  serveDirectly?(method: string, url: string): void;
+  serveDirectly?(method: string, url: string, skippable?: Middleware): void;
 }
 
 /**
@@ -23,11 +30,15 @@ export class HttpMount {
   private readonly owners = new Map<string, string>();
   /** Nest configures the modules again if a failed startup is repeated. */
   private readonly mounted = new WeakSet<object>();
+  /** For the adapters that came with middleware of the application. */
+  private readonly middleware = new WeakMap<object, Middleware>();
 
   constructor(
     @Inject(HttpAdapterHost) private readonly host: HttpAdapterHost,
     @Inject(ApplicationConfig) private readonly config: ApplicationConfig,
-  ) {}
+  ) {
+    onHttpAdapter(host, (adapter) => this.followOwnMiddleware(adapter));
+  }
 
   claim(claim: BodyClaim): void {
     this.claims.push(claim);
@@ -68,9 +79,11 @@ export class HttpMount {
     const adapter = this.host.httpAdapter;
     if (this.mounted.has(adapter)) return;
     const server = adapter.getInstance<ExpressInternals & FastifyInstance>();
+    const middleware = this.middleware.get(adapter);
     if (adapter.getType() === 'fastify') mountOnFastify(server, this.claims);
-    else if (typeof server.handle === 'function') mountOnExpress(server, this.claims);
-    else {
+    else if (typeof server.handle === 'function') {
+      if (middleware === undefined) mountOnExpress(server, this.claims);
+    } else {
       throw settingsError(
         `mmmq cannot serve its routes on this application's HTTP adapter (${adapter.getType()}): create the ` +
           'application with @nestjs/platform-express, @nestjs/platform-fastify or @nestjs/platform-node',
@@ -78,7 +91,21 @@ export class HttpMount {
     }
     this.mounted.add(adapter);
     for (const { path, below } of this.claims)
-      if (below === undefined) (adapter as DirectlyServing).serveDirectly?.('POST', path());
+      if (below === undefined) (adapter as DirectlyServing).serveDirectly?.('POST', path(), middleware);
+  }
+
+  /**
+   * Middleware from before `NestFactory.create` may authenticate, rewrite or forward a request, so it goes first. Its
+   * router exists already, so one more middleware freezes no setting.
+   */
+  private followOwnMiddleware(adapter: AbstractHttpAdapter): void {
+    if (!hasOwnMiddleware(adapter)) return;
+    const claimBody = bodyClaimer(adapter.getInstance(), this.claims);
+    // Such a server may get requests while Nest still starts.
+    const middleware: Middleware = (request, response, next) =>
+      this.mounted.has(adapter) ? claimBody(request, response, next) : next();
+    this.middleware.set(adapter, middleware);
+    adapter.use(middleware);
   }
 
   /** With two routes on one path, the second is never called or the platform fails with an unhelpful error. */

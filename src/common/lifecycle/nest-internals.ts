@@ -1,8 +1,10 @@
 /* What mmmq uses of Nest beyond its public interface. It is the same in versions 10 to 12. */
 import { ValidationPipe } from '@nestjs/common';
 import {
+  type AbstractHttpAdapter,
   type ApplicationConfig,
   ExternalContextCreator,
+  type HttpAdapterHost,
   type ModulesContainer,
   NestApplicationContext,
   type NestContainer,
@@ -57,6 +59,28 @@ export function wrapHookCallers(
       return around(this.container.getModules(), hook, () => callHooks.apply(this, parameters));
     };
   }
+}
+
+/** Calls back once the application has an HTTP adapter. A testing module gets it after its providers exist. */
+export function onHttpAdapter(host: HttpAdapterHost, onSet: (adapter: AbstractHttpAdapter) => void): void {
+  const notify = (): void => {
+    if ((host.httpAdapter as unknown) != null) onSet(host.httpAdapter);
+  };
+  const { init$, httpAdapter } = host as Partial<HttpAdapterHost>;
+  if (httpAdapter !== undefined) return notify();
+  if (init$ !== undefined) return void init$.subscribe(notify);
+  // Nest 10 and early versions of Nest 11 have no `init$`.
+  const accessor =
+    Object.getOwnPropertyDescriptor(host, 'httpAdapter') ??
+    Object.getOwnPropertyDescriptor(Object.getPrototypeOf(host), 'httpAdapter');
+  if (accessor?.set === undefined) return;
+  Object.defineProperty(host, 'httpAdapter', {
+    ...accessor,
+    set(adapter: unknown): void {
+      accessor.set?.call(host, adapter);
+      notify();
+    },
+  });
 }
 
 /** The tokens that a factory or a constructor gets. A forward reference stays an object, which no provider has. */
