@@ -1,9 +1,10 @@
-import { afterEach, describe, expect, it } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { Inject, Injectable, type ModuleMetadata } from '@nestjs/common';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { Test, type TestingModule } from '@nestjs/testing';
 import {
   Dispatcher,
+  DispatcherModule,
   Host,
   MessageListener,
   MmmqModule,
@@ -71,6 +72,20 @@ describe.each(['first', 'last'])('with MmmqModule as the %s import', (place) => 
     expect(app.get(EventEmitter2)).toBe(emitter);
     expect(emitter.getMaxListeners()).toBe(3);
     expect(emitter.eventNames()).not.toContain(TOPIC_QUEUE_INITIALIZED);
+  });
+
+  it('many dispatchers cause no warning of a leak, and the limit stays', async () => {
+    const warn = jest.spyOn(process, 'emitWarning');
+    const dispatchers = DispatcherModule.forRoot(
+      Array.from({ length: 12 }, (_, index) => ({ name: `d${index}`, host: 'http://127.0.0.1:1', patterns: ['none'] })),
+    );
+    const { emitter } = await start({ imports: [...around(EventEmitterModule.forRoot()), dispatchers] });
+    const warnings = [...warn.mock.calls];
+    warn.mockRestore();
+
+    expect([...errors, ...warnings]).toEqual([]);
+    expect(emitter.listenerCount(TOPIC_QUEUE_INITIALIZED)).toBe(12);
+    expect(emitter.getMaxListeners()).toBe(10);
   });
 
   it("the emitter of the application's own global module stays", async () => {

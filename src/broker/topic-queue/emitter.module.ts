@@ -2,7 +2,7 @@ import { type DynamicModule, type InjectionToken, Logger, Module, type Provider,
 import { ModuleRef, ModulesContainer } from '@nestjs/core';
 import { EventEmitter2, EventEmitterModule, EventEmitterReadinessWatcher } from '@nestjs/event-emitter';
 import { injected, moduleRefOf } from '../../common/injection/index.js';
-import { modulesWith } from '../../common/lifecycle/index.js';
+import { Layer, Lifecycle, modulesWith, providersOf } from '../../common/lifecycle/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { errorMessage } from '../../core/index.js';
 
@@ -43,7 +43,37 @@ function standIn(provider: Provider): Provider {
 
 async function emitterOf(modules: ModulesContainer): Promise<EventEmitter2> {
   const owner = ownerOf(modules, EventEmitter2);
-  return owner === undefined ? new EventEmitter2({ maxListeners: MAX_LISTENERS }) : injected(owner, EventEmitter2);
+  if (owner === undefined) return new EventEmitter2({ maxListeners: MAX_LISTENERS });
+  const emitter = await injected<EventEmitter2>(owner, EventEmitter2);
+  if (emitter instanceof EventEmitter2) exemptDispatchers(emitter, modules);
+  return emitter;
+}
+
+/**
+ * Raises the application's limit by the number of dispatchers while they subscribe. The warning of a leak would be
+ * wrong, and under Jest it throws, so that the remaining `@OnEvent` methods are lost.
+ */
+function exemptDispatchers(emitter: EventEmitter2, modules: ModulesContainer): void {
+  let restore: (() => void) | undefined;
+  Lifecycle.of(modules).add(Layer.STORE, {
+    bootstrap: () => {
+      const limit = emitter.getMaxListeners();
+      const dispatchers = providersOf(modules).filter(({ instance }) => isDispatcher(instance));
+      // 0 is no limit.
+      if (limit === 0 || dispatchers.length === 0) return;
+      const raised = limit + dispatchers.length;
+      emitter.setMaxListeners(raised);
+      restore = () => {
+        if (emitter.getMaxListeners() === raised) emitter.setMaxListeners(limit);
+      };
+    },
+    start: () => restore?.(),
+  });
+}
+
+/** It asks the prototype, because a provider may be a proxy that throws outside a request. */
+function isDispatcher(instance: unknown): boolean {
+  return 'onTopicQueueInitialized' in (Object.getPrototypeOf(instance ?? {}) ?? {});
 }
 
 async function watcherOf(modules: ModulesContainer): Promise<EventEmitterReadinessWatcher> {
