@@ -327,6 +327,24 @@ describe('a later call', () => {
     expect(await sql(url, transactions)).toEqual([[1]]);
   });
 
+  it('succeeds behind more of them than the id window holds, while the role publishes them too', async () => {
+    const role = withoutRole();
+    const { app, publisher } = await start();
+    await direct(app, { topic: 't', id: 'a', content: 'first' });
+    const numbers = Array.from({ length: 10_100 }, (_, index) => index);
+    await commit(publisher, ...numbers.map((content) => ({ topic: 't', content })));
+    const locker = await begin();
+    await locker.query(`SELECT FROM ${schema}.heads FOR UPDATE`);
+    const sent = [direct(app, { topic: 't', content: 'before the page' })];
+    const pages = jest.spyOn(app.get(TopicQueueService), 'appendAll');
+    role.mockRestore();
+    await untilTrue(async () => pages.mock.calls.length > 0);
+    sent.push(direct(app, { topic: 't', content: 'after the page' }));
+    await locker.query('ROLLBACK');
+    await Promise.all(sent);
+    expect(await contents()).toEqual(['first', ...numbers, 'before the page', 'after the page']);
+  }, 60_000);
+
   it('leaves duplicate, invalid and delayed ones to the node with the role', async () => {
     const role = withoutRole();
     const { app, publisher } = await start();

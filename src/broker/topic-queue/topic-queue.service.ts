@@ -11,6 +11,7 @@ import { EventEmitter2, EventEmitterReadinessWatcher } from '@nestjs/event-emitt
 import { type Clock, Semaphore, startBackground, systemClock } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import {
+  type AppendOptions,
   ENGINE,
   ErrorCode,
   errorStack,
@@ -191,10 +192,19 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
    * Stores messages in order per topic. Each succeeds or fails independently.
    * @returns for each message its offset, or what {@link append} would throw
    */
-  async appendAll(messages: readonly Message[]): Promise<readonly PromiseSettledResult<number>[]> {
+  appendAll(messages: readonly Message[]): Promise<readonly PromiseSettledResult<number>[]>;
+  /** @internal */
+  appendAll(
+    messages: readonly Message[],
+    options: AppendOptions | undefined,
+  ): Promise<readonly PromiseSettledResult<number>[]>;
+  async appendAll(
+    messages: readonly Message[],
+    options?: AppendOptions,
+  ): Promise<readonly PromiseSettledResult<number>[]> {
     const [first] = messages;
     if (first !== undefined && messages.every(({ topic }) => topic === first.topic))
-      return this.appendAllTo(first.topic, messages);
+      return this.appendAllTo(first.topic, messages, options);
     const positionsByTopic = new Map<string, number[]>();
     messages.forEach(({ topic }, position) => {
       const positions = positionsByTopic.get(topic);
@@ -207,6 +217,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
         const outcomes = await this.appendAllTo(
           topic,
           positions.map((position) => messages[position] as Message),
+          options,
         );
         for (const [index, outcome] of outcomes.entries()) results[positions[index] as number] = outcome;
       }),
@@ -215,12 +226,16 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   }
 
   /** Never throws. */
-  private async appendAllTo(topic: string, messages: readonly Message[]): Promise<PromiseSettledResult<number>[]> {
+  private async appendAllTo(
+    topic: string,
+    messages: readonly Message[],
+    options?: AppendOptions,
+  ): Promise<PromiseSettledResult<number>[]> {
     this.inFlight += 1;
     try {
       this.assertServing();
       const topicQueue = this.writable(topic) ?? (await this.create(topic));
-      return await topicQueue.appendAll(messages);
+      return await topicQueue.appendAll(messages, options);
     } catch (reason) {
       return messages.map(() => ({ status: 'rejected', reason }));
     } finally {

@@ -199,7 +199,10 @@ export class TopicQueue {
    * Stores messages in order, like {@link append}. Each succeeds or fails independently.
    * @returns for each message its offset, or why it was not stored
    */
-  async appendAll(messages: readonly Message[]): Promise<PromiseSettledResult<number>[]> {
+  appendAll(messages: readonly Message[]): Promise<PromiseSettledResult<number>[]>;
+  /** @internal */
+  appendAll(messages: readonly Message[], options: AppendOptions | undefined): Promise<PromiseSettledResult<number>[]>;
+  async appendAll(messages: readonly Message[], options?: AppendOptions): Promise<PromiseSettledResult<number>[]> {
     // Load first, or later messages would overtake a lookup. If loading fails, each message with an id fails alone.
     if ((!this.#window.isLoaded || this.#window.isBehind) && messages.some(({ id }) => id !== undefined))
       await (this.#window.isLoaded ? this.#window.catchUp() : this.#window.load()).catch(() => undefined);
@@ -208,7 +211,7 @@ export class TopicQueue {
     for (let next = 0; next < messages.length;) {
       const run = this.#newFrom(messages, next, duplicates);
       next += run.length;
-      if (run.length > 0) runs.push(this.#appendNew(run));
+      if (run.length > 0) runs.push(this.#appendNew(run, options));
       const message = messages[next];
       if (message === undefined) break;
       next += 1;
@@ -260,8 +263,8 @@ export class TopicQueue {
   }
 
   /** Enqueues messages that need no lookup, with one promise for all. Never rejects. */
-  async #appendNew(messages: readonly Message[]): Promise<readonly QueuedAppendOutcome[]> {
-    const outcomes = await this.#appendQueue.enqueueAll(messages, this.#window.checkedTo);
+  async #appendNew(messages: readonly Message[], options?: AppendOptions): Promise<readonly QueuedAppendOutcome[]> {
+    const outcomes = await this.#appendQueue.enqueueAll(messages, this.#window.checkedTo, options);
     const withId = messages.filter(({ idFingerprint }) => idFingerprint !== undefined);
     // Keys are distinct, so equal sizes mean that these are all the entries. See #forget for why the map is replaced.
     if (withId.length === this.#enqueued.size) this.#enqueued = new Map();

@@ -7,6 +7,7 @@ import {
 } from '@nestjs/common';
 import { activeTrace, type ActiveTrace, inMessageSpan, isTraced } from '../../common/telemetry/index.js';
 import {
+  type AppendOptions,
   callWithHandle,
   callWithoutHandle,
   type CommittedMessage,
@@ -51,6 +52,11 @@ export interface StagedReceipt {
 }
 
 const OWNERS = 'LocalModule or BrokerModule';
+/**
+ * Only messages with the same options object share a group commit. An append of committed messages fails if a direct
+ * publish has stored them long before, and that must not fail the next direct publishes too.
+ */
+const COMMITTED: AppendOptions = {};
 
 type Call<Drafts> = [Drafts] | [StagingTransaction, Drafts];
 
@@ -235,7 +241,8 @@ export class TransactionalPublisher implements OnModuleInit, OnApplicationBootst
         }
       }),
     );
-    const outcomes = (await this.topicQueues.appendAll(messages.filter(({ topic }) => !failures.has(topic)))).values();
+    const loaded = messages.filter(({ topic }) => !failures.has(topic));
+    const outcomes = (await this.topicQueues.appendAll(loaded, COMMITTED)).values();
     return messages.map(({ topic }) => failures.get(topic) ?? (outcomes.next().value as PromiseSettledResult<number>));
   }
 }
