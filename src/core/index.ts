@@ -158,5 +158,5 @@ export {
   requireForCommit,
 } from './joined-calls.js';
 export { trackTransactions, withTransaction } from './tracked-transactions.js';
-export { TransactionScope } from './transaction-scope.js';
+export { type FinishedWrites, scopeContext, TransactionScope } from './transaction-scope.js';
 export { DURABLE_DECLARATIONS, DURABLE_HANDLERS, LISTENER_DECLARATIONS, LISTENER_RECEIVER } from './listener-marks.js';

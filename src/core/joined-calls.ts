@@ -92,9 +92,10 @@ export function callerTransaction(current: Current<StagingTransaction>): 'tracke
  * long before the commit. Without an open tracked transaction, this does nothing.
  */
 export function requireForCommit(current: Current<StagingTransaction>, work: Promise<unknown>): void {
-  let { scope } = hasOptedOut() ? {} : positionOrNone(current);
+  const position = hasOptedOut() ? {} : positionOrNone(current);
+  let { scope } = position;
   while (scope?.phase === 'committed') scope = scope.parent;
-  if (scope?.isOpen === true) scope.require(work);
+  if (scope?.isOpen === true) scope.require(work, scope === position.scope ? position.transaction : undefined);
 }
 
 /** The caller's transaction if it seems open, also inside `withoutTransaction`. It never throws. */

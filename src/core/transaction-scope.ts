@@ -31,6 +31,15 @@ interface Connection {
   readonly savepoints: Set<TransactionScope>;
 }
 
+/** The writes that have succeeded in a scope. */
+export interface FinishedWrites {
+  add(id: string): void;
+  /** Whether one ran inside a savepoint that was opened after its call began, and was rolled back with that. */
+  isAnyUndone(transaction: StagingTransaction): Promise<boolean>;
+}
+
+const UNDONE = 'the rollback of a nested transaction has undone an event or a job of the outer one';
+
 /** How long a call waits for the savepoint of another branch. That branch may be waiting for the call. */
 const SAVEPOINT_WAIT_MS = 1_000;
 
@@ -49,6 +58,10 @@ export function inScopeContext<Result>(context: ScopeContext, work: () => Result
 
 /** One transaction or savepoint of the application: the calls that are in progress in it, and how it has ended. */
 export class TransactionScope {
+  /** Set by the first write. */
+  finishedWrites: FinishedWrites | undefined;
+  /** The handle with which {@link finishedWrites} are checked before the commit. */
+  #checkedHandle: StagingTransaction | undefined;
   #phase: Phase = 'open';
   #hasWorkEnded = false;
   #failure: { readonly error: unknown } | undefined;
@@ -97,10 +110,12 @@ export class TransactionScope {
       this.#failure = { error };
     }
     this.#hasWorkEnded = true;
+    this.#checkWritesIfIdle();
     while (this.#calls.size > 0 && this.#failure === undefined) {
       await Promise.all(this.#calls);
       // The code that has awaited a call may make its next one.
       await setImmediate();
+      this.#checkWritesIfIdle();
     }
     if (this.#failure === undefined) {
       if (this.#phase === 'open') this.#phase = 'committing';
@@ -128,8 +143,12 @@ export class TransactionScope {
     return (this.#workContext as AsyncResource).runInAsyncScope(read);
   }
 
-  /** The commit waits for the promise, and fails if it rejects at any time. */
-  require(promise: Promise<unknown>): void {
+  /**
+   * The commit waits for the promise, and fails if it rejects at any time.
+   * @param handle if given, the commit also fails if a savepoint that no scope has seen has undone a write
+   */
+  require(promise: Promise<unknown>, handle?: StagingTransaction): void {
+    this.#checkedHandle ??= handle;
     keepUntilSettled(
       this.#calls,
       promise.catch((error: unknown) => this.#fail(error)),
@@ -157,6 +176,21 @@ export class TransactionScope {
     keepUntilSettled(this.#calls, checked);
     const told = checked.then(() => call);
     return told;
+  }
+
+  /** The check costs a statement. So it is made only for an `emit`, which no caller can await before a savepoint. */
+  #checkWritesIfIdle(): void {
+    const { finishedWrites } = this;
+    const handle = this.#checkedHandle;
+    if (handle === undefined || finishedWrites === undefined) return;
+    if (this.#calls.size > 0 || this.#failure !== undefined || !this.isOpen) return;
+    this.#checkedHandle = undefined;
+    const check = async (): Promise<void> => {
+      if (!(await finishedWrites.isAnyUndone(handle))) return;
+      const remedy = 'await that call before the nested transaction, and use emitAsync instead of emit';
+      throw new MmmqError(ErrorCode.INVALID_VALUE, `${UNDONE}; ${remedy}`);
+    };
+    this.require(this.inWorkContext(check));
   }
 
   #fail(error: unknown): void {
@@ -188,8 +222,7 @@ export class TransactionScope {
   #failWith(savepoint: TransactionScope): void {
     savepoint.onEnd(() => {
       if (savepoint.phase === 'committed') return;
-      const problem = 'the rollback of a nested transaction has undone an event or a job of the outer one';
-      this.#fail(new MmmqError(ErrorCode.INVALID_VALUE, `${problem}; await that call before the nested transaction`));
+      this.#fail(new MmmqError(ErrorCode.INVALID_VALUE, `${UNDONE}; await that call before the nested transaction`));
     });
   }
 

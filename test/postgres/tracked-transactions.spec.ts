@@ -8,9 +8,10 @@ import { Test } from '@nestjs/testing';
 import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
 import { DataSource, type EntitySubscriberInterface } from 'typeorm';
 import { completeInTransaction, inTransaction } from '../../src/bullmq/index.js';
-import { callerTransaction, requireForCommit } from '../../src/core/index.js';
+import { callerTransaction, openTransaction, requireForCommit } from '../../src/core/index.js';
 import { InboxModule, migrateInbox } from '../../src/inbox/index.js';
 import {
+  DurableOnEvent,
   MessageListener,
   MMMQ_CONNECTION,
   MmmqModule,
@@ -197,6 +198,38 @@ describe.each([
     });
     await expect(failing).rejects.toBe(DECLINED);
     await expectStored();
+  });
+
+  it("fails if a savepoint of the application's own has undone an earlier durable event", async () => {
+    const handled: string[] = [];
+    class Handler {
+      @DurableOnEvent('shipped', { name: 'shipping' })
+      onShipped(label: string) {
+        handled.push(label);
+      }
+    }
+    const { app, stored } = await start(options, { providers: [Handler] });
+    const emit = (label: string) => app.get(EventEmitter2).emitAsync('shipped', label);
+    const query = (text: string) => openTransaction(currentTransaction).query(text, []);
+    const savepoint = async (work: Work, end: string) => {
+      await query('SAVEPOINT own');
+      await work();
+      await query(`${end} own`);
+    };
+    const overtaken = (label: string, end: string) => {
+      const writing = emit(label);
+      return savepoint(() => writing, end);
+    };
+    await expect(open(() => overtaken('lost', 'ROLLBACK TO'))).rejects.toThrow('has undone an event or a job');
+    await open(async () => {
+      await overtaken('released', 'RELEASE');
+      await emit('awaited');
+      await savepoint(() => emit('inside'), 'ROLLBACK TO');
+    });
+    // The application has handled this failure, so it gets no other.
+    await open(() => emit('aborted').then(() => query('SELECT 1 / 0').catch(() => undefined)));
+    await stored();
+    expect(handled.toSorted()).toEqual(['awaited', 'released']);
   });
 
   it('rejects a slow branch after its rollback', async () => {

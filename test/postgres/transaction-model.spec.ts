@@ -4,6 +4,7 @@ import { Test, type TestingModule } from '@nestjs/testing';
 import { FlowProducer, Queue } from 'bullmq';
 import { Client } from 'pg';
 import type { OutboxTransaction } from '../../src/common/postgres/index.js';
+import { requireForCommit } from '../../src/core/index.js';
 import {
   MessageListener,
   MMMQ_CONNECTION,
@@ -223,4 +224,28 @@ describe.each(Object.keys(TRANSACTION_LIBRARIES))('concurrent requests through %
     const { rows } = await client.query('SELECT id FROM orders ORDER BY id');
     expect(rows).toEqual(requests.flatMap(({ commits }, id) => (commits ? [{ id }] : [])));
   }, 120_000);
+
+  it('do not commit without required work that a savepoint of their own has overtaken', async () => {
+    const request = (id: string, commits: boolean) =>
+      library.transaction((handle) =>
+        withTransaction(library.adapt(handle), async () => {
+          const call = STORE.produce(id);
+          requireForCommit(undefined, call);
+          const nested = library.savepoint(handle, async () => {
+            await call;
+            if (!commits) throw DECLINED;
+          });
+          await nested.catch(unlessDeclined);
+        }),
+      );
+    received.length = 0;
+    await request('released', true);
+    const error = await request('declined', false).catch((thrown: unknown) => thrown);
+    await untilDelivered(app, { timeoutMs: 60_000 });
+    // Some libraries send the savepoint only after the write.
+    if (error !== undefined) expect(String(error)).toContain('has undone an event');
+    // The manual names both limits: these two lose the event without an error.
+    const isUnnoticed = ['Prisma', 'an adapter that returns nothing'].includes(name);
+    expect(received).toEqual(error === undefined && !isUnnoticed ? ['released', 'declined'] : ['released']);
+  });
 });

@@ -1,4 +1,6 @@
 import { randomUUID } from 'node:crypto';
+import { type FinishedWrites, scopeContext } from '../../core/index.js';
+import { missingTransaction, serverErrorOf, SqlState } from './database-errors.js';
 import { type KnownServer, OtherServerError, THIS_SERVER } from './known-server.js';
 import { CALL_OUTLIVED } from './no-transaction.js';
 import type { AppendValue, OutboxTransaction } from './outbox-transaction.js';
@@ -19,6 +21,10 @@ const HAS_MARK = `pg_catalog.strpos(${MARKS}, id) > 0`;
 const REMOVE_MARK = `pg_catalog.set_config(setting, pg_catalog.replace(${MARKS}, id, ''), true) IS NOT NULL`;
 /** Plain SQL cannot raise an error, but a read of an unknown setting fails with the setting's name. */
 const FAIL = `pg_catalog.current_setting('${CALL_OUTLIVED}') IS NULL`;
+/** The first character of a call's id follows. */
+const SETTING_PREFIX = 'mmmq.calls_';
+const ANY_MARK = `SELECT 1 AS n FROM pg_catalog.unnest(pg_catalog.string_to_array($1::pg_catalog.text, ' ')) AS id,
+  pg_catalog.concat('${SETTING_PREFIX}', pg_catalog.left(id, 1)) AS setting WHERE ${HAS_MARK} LIMIT 1`;
 
 type StatementOf = (isMarked: string) => string;
 
@@ -36,13 +42,14 @@ export class MarkedTransaction {
   readonly #transaction: OutboxTransaction;
   readonly #mark: readonly [setting: string, id: string];
   readonly #marking: Promise<unknown>;
+  readonly #scope = scopeContext()?.scope;
   #keepsMark = false;
 
   constructor(transaction: OutboxTransaction) {
     const id = randomUUID();
     this.#transaction = transaction;
     // A session never forgets a setting's name, so calls share sixteen. That keeps each list of marks short.
-    this.#mark = [`mmmq.calls_${id[0]}`, id];
+    this.#mark = [`${SETTING_PREFIX}${id[0]}`, id];
     this.#marking = new Promise((resolve) => resolve(transaction.query(SET_MARK, this.#mark)));
     // The call may fail before it writes.
     this.#marking.catch(() => undefined);
@@ -79,11 +86,12 @@ export class MarkedTransaction {
       return;
     }
     const expected = await server?.last();
-    if ((await this.#send(statementOf, values, 'false', expected)) !== 0) return;
+    if ((await this.#send(statementOf, values, 'false', expected)) !== 0) return this.#noteWrite();
     if (server === undefined) throw new Error(CALL_OUTLIVED);
     await this.#assertMarked();
     // The server is not the expected one, but the node's own may have restarted too.
-    if ((await this.#send(statementOf, values, 'false', await server.current(expected))) !== 0) return;
+    if ((await this.#send(statementOf, values, 'false', await server.current(expected))) !== 0)
+      return this.#noteWrite();
     await this.#assertMarked();
     throw new OtherServerError();
   }
@@ -109,9 +117,36 @@ export class MarkedTransaction {
     return rowCountOf(await this.#transaction.query(statementOf(isMarked), all));
   }
 
+  #noteWrite(): void {
+    if (this.#keepsMark || this.#scope?.isOpen !== true) return;
+    this.#scope.finishedWrites ??= new RemovedMarks();
+    this.#scope.finishedWrites.add(this.#mark[1]);
+  }
+
   async #assertMarked(): Promise<void> {
     const result = await this.#transaction.query(`SELECT 1 AS n FROM ${callAt(1)} WHERE ${HAS_MARK}`, this.#mark);
     if (rowCountOf(result) === 0) throw new Error(CALL_OUTLIVED);
+  }
+}
+
+/** A rollback to a savepoint between a call's mark and its write undoes the write, and so brings the mark back. */
+class RemovedMarks implements FinishedWrites {
+  readonly #ids: string[] = [];
+
+  add(id: string): void {
+    this.#ids.push(id);
+  }
+
+  async isAnyUndone(transaction: OutboxTransaction): Promise<boolean> {
+    if (transaction.isOpen?.() === false) return false;
+    try {
+      return rowCountOf(await transaction.query(ANY_MARK, [this.#ids.join(' ')])) === 1;
+    } catch (error) {
+      // The application has ended its transaction, or has handled the failure that aborted it.
+      if (missingTransaction(error) !== undefined) return false;
+      if (serverErrorOf(error).sqlState === SqlState.FAILED_TRANSACTION) return false;
+      throw error;
+    }
   }
 }
 
