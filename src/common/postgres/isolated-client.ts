@@ -1,14 +1,8 @@
 import type { ClientConfig } from 'pg';
 import { inBackground } from '../async/index.js';
 import { COLUMN_TYPES } from './column-types.js';
+import { resolvedSettingsOf } from './pg-internals.js';
 import { type ClientClass, urlClientClass } from './url-client.js';
-
-/** What the `pg` constructor resolves from the URL, the environment and `pg.defaults`. */
-interface Resolved {
-  binary: boolean;
-  password: unknown;
-  readonly connectionParameters: { options?: string | undefined };
-}
 
 /** As `options`, keeps those of the URL and ignores `PGOPTIONS` and `pg.defaults`, which an empty string would not. */
 export const URL_OPTIONS_ONLY = ' ';
@@ -22,7 +16,7 @@ export function isolatedClientClass(requiresTls: boolean = false): ClientClass {
   return class IsolatedClient extends urlClientClass(requiresTls) {
     constructor(config: ClientConfig = {}) {
       super({ ...config, types: COLUMN_TYPES });
-      const resolved = this as unknown as Resolved;
+      const resolved = resolvedSettingsOf(this);
       const { options } = resolved.connectionParameters;
       resolved.binary = false;
       const { password } = config;

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { ClientBase, QueryConfig, QueryResult } from 'pg';
 import { serverErrorOf, SqlState } from './database-errors.js';
-import { pipelinedAfter, type PipelinedQuery } from './pipelined-query.js';
+import { pipelinedAfter, type PipelinedQuery } from './pg-internals.js';
 import { applyText, BEGIN, type SessionSettings } from './session-settings.js';
 
 /** The name must be unique. On a direct connection, the server prepares the statement once. */

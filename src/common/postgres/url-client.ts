@@ -1,23 +1,13 @@
-import type { Duplex } from 'node:stream';
 import type { Client, ClientConfig } from 'pg';
 import { ignoredSchemaWarning, withoutFinalLineBreak } from '../../core/index.js';
+import { allowPlaintext } from './pg-internals.js';
 import { loadPg } from './pg.loader.js';
 
 export type ClientClass = new (config?: ClientConfig) => Client;
 
-/** What `pg` uses to negotiate TLS. */
-interface Negotiation {
-  ssl: unknown;
-  readonly stream: Duplex;
-  requestSsl(): void;
-  attachListeners(stream: Duplex): void;
-  emit(event: 'sslconnect'): void;
-}
-
 const OPTIONAL_TLS: ReadonlySet<unknown> = new Set(['prefer', 'allow']);
 /** With one of these in the URL, `pg` does not read `PGSSLMODE`. */
 const TLS_PARAMETERS = ['ssl', 'sslcert', 'sslkey', 'sslrootcert'];
-const NO_TLS = 'N';
 
 /**
  * A `pg` client that also accepts what `psql` does: a final line break, `sslrootcert=system`, and `sslmode=prefer` for
@@ -59,22 +49,4 @@ function sslModeOf(url: string): string | undefined {
 /** Of a repeated parameter, the last counts. */
 function parametersOf(url: string): Readonly<Record<string, string>> {
   return Object.fromEntries(new URLSearchParams(/\?(.*)/.exec(url)?.[1]));
-}
-
-/** `pg` gives up if the server declines TLS. The protocol lets a client continue on the same connection. */
-function allowPlaintext(client: Client): void {
-  const connection = client.connection as unknown as Negotiation;
-  const requestSsl = connection.requestSsl.bind(connection);
-  connection.requestSsl = (): void => {
-    const { stream } = connection;
-    const [onResponse] = stream.listeners('data') as ((response: Buffer) => void)[];
-    stream.removeAllListeners('data').once('data', (response: Buffer) => {
-      if (response.toString() !== NO_TLS) return onResponse?.(response);
-      client.ssl = connection.ssl = false;
-      connection.attachListeners(stream);
-      // The client sends its startup message on this event.
-      connection.emit('sslconnect');
-    });
-    requestSsl();
-  };
 }
