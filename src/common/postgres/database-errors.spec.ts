@@ -1,6 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { CommitFailedError } from './postgres.database.js';
-import { isDatabaseOutage } from './database-errors.js';
+import { CommitFailedError, isDatabaseOutage } from './database-errors.js';
 
 const coded = (code: string): Error => Object.assign(new Error('x'), { code });
 

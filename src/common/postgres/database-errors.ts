@@ -1,6 +1,10 @@
 import { TRANSACTION_ENDED } from '../../core/index.js';
 import { CALL_OUTLIVED, NoTransactionError } from './no-transaction.js';
-import { CommitFailedError } from './postgres.database.js';
+
+/** The COMMIT response was lost or reported ROLLBACK, so the changes may not be stored. */
+export class CommitFailedError extends Error {
+  override readonly name = 'CommitFailedError';
+}
 
 /** The SQLSTATE codes that several parts of mmmq translate. */
 export const SqlState = {

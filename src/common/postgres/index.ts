@@ -23,7 +23,7 @@ export {
 } from './outbox-transaction.js';
 export { loadPg } from './pg.loader.js';
 export { DatabaseClock, type DatedRows } from './database-clock.js';
-export { isDatabaseOutage, missingTransaction, serverErrorOf, SqlState } from './database-errors.js';
+export { CommitFailedError, isDatabaseOutage, missingTransaction, serverErrorOf, SqlState } from './database-errors.js';
 export { KnownServer, OtherServerError } from './known-server.js';
 export { MarkedTransaction } from './marked-transaction.js';
 export { hasMethod, hasMethodOf, type Library } from './libraries.js';
@@ -33,7 +33,7 @@ export { STARTUP_WAIT, whenAvailable } from './database-wait.js';
 export { isolatedClientClass } from './isolated-client.js';
 export { migrateSchema, NON_MIGRATION_FILE, type MigrationSet } from './migrate-schema.js';
 export type { DatabasePassword, MigrateOptions } from './migrate.options.js';
-export { CommitFailedError, PostgresDatabase, type DatabaseOptions, type Queries } from './postgres.database.js';
+export { PostgresDatabase, type DatabaseOptions, type Queries } from './postgres.database.js';
 export { CommitWatch, HAS_SYNCHRONOUS_STANDBY, SAFE_COMMIT_SETTINGS } from './safe-commit.js';
 export { checkedSchemaName, quotedName } from './schema-name.js';
 export { newStatementPrefix, seemsDirect, type Statement } from './session.js';

@@ -1,6 +1,7 @@
 import { Socket } from 'node:net';
 import type { Pool, PoolClient } from 'pg';
 import { systemClock } from '../async/index.js';
+import { CommitFailedError } from './database-errors.js';
 import { loadPg } from './pg.loader.js';
 import { isolatedClientClass, URL_OPTIONS_ONLY } from './isolated-client.js';
 import type { DatabasePassword } from './migrate.options.js';
@@ -40,11 +41,6 @@ export interface DatabaseOptions {
 
 /** How long `close` waits for the server to close its sockets. */
 const CLOSE_TIMEOUT_MS = 1000;
-
-/** The COMMIT response was lost or reported ROLLBACK, so the changes may not be stored. */
-export class CommitFailedError extends Error {
-  override readonly name = 'CommitFailedError';
-}
 
 /**
  * A connection pool apart from the application's. A connection is discarded after any error, because after a timeout

@@ -2,7 +2,7 @@ import { byteaArray, textArray } from './array-values.js';
 import { idArray, type NewEntries, withEarlyRelease } from './entries.js';
 import type { Statement } from './pipeline.js';
 import type { TopicCall } from './shared-transactions.js';
-import { IS_AHEAD } from './staged-ahead.js';
+import { IS_AHEAD } from './staged-rows.js';
 
 export interface AppendCall extends TopicCall, Pick<NewEntries, 'payloads' | 'ids' | 'checkedTo'> {
   readonly checksums: readonly (number | undefined)[];

@@ -21,9 +21,8 @@ import type { AppendCall } from './append-calls.js';
 import type { PolledEntries } from './polled-entries.js';
 import type { RowLocks } from './row-locks.js';
 import type { SharedTransactions } from './shared-transactions.js';
-import { unlessStaged } from './staged-ahead.js';
+import { type StagedRows, unlessStaged } from './staged-rows.js';
 import type { StagedFloor } from './staged-floor.js';
-import type { StagedRows } from './staged-rows.js';
 
 /** What all logs of a node share. */
 export interface LogContext {

@@ -1,28 +1,13 @@
 import { type CommittedMessage, ErrorCode, type MmmqError, type StagedPublisher } from '../../core/index.js';
-import type { Statement } from './pipeline.js';
 import type { LogContext, PostgresTopicLog } from './postgres.topic-log.js';
-import { firstPageOf, PAGE, StagedRows } from './staged-rows.js';
+import { firstPageOf, IS_AHEAD, PAGE, StagedRows } from './staged-rows.js';
 
 /*
  * A committed message waits in `staged` until a poll finds it, and a later direct publish must not overtake it. So an
  * append stores nothing while its topic has such rows. Its node publishes them, and then sends the append again.
  */
 
-/** An SQL condition for the rows of `staged` that precede a direct publish. */
-export const IS_AHEAD = 'rejection IS NULL AND NOT is_delayed';
-
 const ROWS_AHEAD = firstPageOf(`${IS_AHEAD} AND topic = $1 AND id BETWEEN $2 AND $3`);
-
-/** If rows of the topic wait, the result is NULL and the id of the last one, and the append does not run. */
-export function unlessStaged({ text, values = [] }: Statement, topic: string, floor: number): Statement {
-  return {
-    text: `WITH waiting AS MATERIALIZED (
-        SELECT id FROM staged WHERE ${IS_AHEAD} AND topic = $${values.length + 1} AND id >= $${values.length + 2}
-        ORDER BY id DESC LIMIT 1)
-      ${text} WHERE NOT EXISTS (TABLE waiting) UNION ALL SELECT NULL, id, NULL FROM waiting`,
-    values: [...values, topic, floor],
-  };
-}
 
 /**
  * Publishes the topic's rows up to an id. The node with the role may publish them at the same time, and the id check

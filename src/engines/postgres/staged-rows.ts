@@ -1,4 +1,5 @@
 import { ErrorCode, MmmqError } from '../../core/index.js';
+import type { Statement } from './pipeline.js';
 
 type Ids = readonly (string | undefined)[];
 
@@ -6,6 +7,19 @@ type Ids = readonly (string | undefined)[];
 export const PAGE: { readonly count: number; readonly bytes: number } = { count: 1000, bytes: 8 * 1024 * 1024 };
 /** The messages of one queue keep their order. A topic's delayed messages have a queue of their own. */
 export const QUEUE = "concat(topic, CASE WHEN is_delayed THEN ' (delayed)' END)";
+/** An SQL condition for the rows of `staged` that precede a direct publish. */
+export const IS_AHEAD = 'rejection IS NULL AND NOT is_delayed';
+
+/** If rows of the topic wait, the result is NULL and the id of the last one, and the append does not run. */
+export function unlessStaged({ text, values = [] }: Statement, topic: string, floor: number): Statement {
+  return {
+    text: `WITH waiting AS MATERIALIZED (
+        SELECT id FROM staged WHERE ${IS_AHEAD} AND topic = $${values.length + 1} AND id >= $${values.length + 2}
+        ORDER BY id DESC LIMIT 1)
+      ${text} WHERE NOT EXISTS (TABLE waiting) UNION ALL SELECT NULL, id, NULL FROM waiting`,
+    values: [...values, topic, floor],
+  };
+}
 
 /** A query for the first rows of `staged` that meet an SQL condition. */
 export function firstPageOf(condition: string): string {
