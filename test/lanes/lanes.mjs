@@ -237,6 +237,7 @@ export const LANES = {
       'src/producer/',
       'src/testing/',
       'test/crash/',
+      'test/queues/support/released-source.ts',
     ],
     builds: ['package'],
   },
