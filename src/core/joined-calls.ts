@@ -125,9 +125,13 @@ function positionOf<Transaction extends StagingTransaction>(current: Current<Tra
   if (current === undefined) return {};
   const transaction = current() ?? undefined;
   if (source === undefined) return { transaction };
-  // An inbox listener may have opened a transaction of its own.
-  if (source.kind !== 'trackTransactions')
-    return transaction === undefined ? { scope, transaction: source.transaction as Transaction } : { transaction };
+  if (source.kind === 'inbox') {
+    // The listener may have opened a transaction of its own.
+    if (transaction !== undefined) return { transaction };
+    if (source.onUnjoinedCall === undefined) return { scope, transaction: source.transaction as Transaction };
+    source.onUnjoinedCall();
+    return {};
+  }
   if (transaction !== undefined) return { scope, transaction, isHook };
   // Either the library has forgotten the ended transaction, or the caller has left it with `Propagation.NotSupported`.
   // Only in the first case does the caller see the transaction's client when that is set again.

@@ -7,7 +7,13 @@ import type { StagingTransaction } from './staging.port.js';
 
 /** Who has opened a scope. That decides where a call gets its handle. */
 export type ScopeSource =
-  | { readonly kind: 'withTransaction' | 'inbox'; readonly transaction: StagingTransaction }
+  | { readonly kind: 'withTransaction'; readonly transaction: StagingTransaction }
+  | {
+      readonly kind: 'inbox';
+      readonly transaction: StagingTransaction;
+      /** Set if that transaction cannot write to the store. */
+      readonly onUnjoinedCall?: (() => void) | undefined;
+    }
   | {
       readonly kind: 'trackTransactions';
       /** Reads while the library shows the client of the ended transaction again. */

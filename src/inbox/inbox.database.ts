@@ -92,6 +92,16 @@ export class InboxDatabase {
     if (missing !== undefined) throw new InboxDatabaseError(`the inbox lacks the migration ${missing}; ${migrate}`);
   }
 
+  /** Whether this database has a store of mmmq to which this role may publish or add jobs. */
+  async reachesStore(): Promise<boolean> {
+    const tables = await this.sql`SELECT 1 AS n FROM pg_catalog.pg_class
+      WHERE relname IN ('staged', 'job_intake')
+        AND relnamespace IN (SELECT relnamespace FROM pg_catalog.pg_class WHERE relname = 'broker_version')
+        AND pg_catalog.has_schema_privilege(relnamespace, 'USAGE')
+        AND pg_catalog.has_any_column_privilege(oid, 'INSERT')`;
+    return tables.length > 0;
+  }
+
   private sqlOf(query: InboxQuery): Sql {
     return async <Row>(...[strings, ...values]: Parameters<Sql>) => {
       const bound = values.map((value) => (value === undefined ? null : String(value)));

@@ -42,8 +42,7 @@ export class InboxRuntime {
    * @throws {InboxDatabaseError} if the tables are missing
    */
   async start(replay: Pick<ReplayDependencies, 'source' | 'executor'> | undefined): Promise<void> {
-    // The first reading shows a jump of the clock before the first purge.
-    await briefly(this.database.check().then(() => this.clock.now())).catch((error: unknown) => {
+    await briefly(this.inspectDatabase()).catch((error: unknown) => {
       if (error instanceof InboxDatabaseError) throw error;
       this.logger.warn(`cannot check the inbox tables; messages wait for the database: ${databaseProblem(error)}`);
     });
@@ -58,6 +57,13 @@ export class InboxRuntime {
   async stop(): Promise<void> {
     this.stopping.abort(new Error('the application is shutting down'));
     await (this.stopped ??= briefly(Promise.all(this.loops)));
+  }
+
+  private async inspectDatabase(): Promise<void> {
+    await this.database.check();
+    // The first reading shows a jump of the clock before the first purge.
+    await this.clock.now();
+    await this.inbox.findStore((message) => this.logger.warn(message));
   }
 
   private async purgeAll(): Promise<void> {

@@ -382,8 +382,9 @@ describe('the calls of an inbox listener', () => {
     name: string,
     options: MmmqOptions,
     work: (started: Awaited<ReturnType<typeof start>>) => unknown,
+    inboxUrl = url,
   ) {
-    const { transactions } = keep(await LIBRARIES[name]!(url));
+    const { transactions } = keep(await LIBRARIES[name]!(inboxUrl));
     let attempts = 0;
     const listener = listenerOf(MessageListener('paid', { name: 'ledger', inbox: 'ledger' }), async () => {
       await work(started);
@@ -409,6 +410,21 @@ describe('the calls of an inbox listener', () => {
   it('join a transaction that the listener opens itself', async () => {
     const { expectStored } = await deliver('pg', {}, ({ callAll }) => declined(tracked, () => callAll('declined')));
     await expectStored();
+  });
+
+  it('store directly if the inbox is in another database', async () => {
+    const other = await server.createDatabase();
+    await migrateInbox(other);
+    const { expectStored } = await deliver('pg', {}, ({ callAll }) => callAll('each'), other);
+    await expectStored('each', 'each', 'each');
+  });
+
+  it("store directly if the inbox's role may not write to the store", async () => {
+    const role = await server.createRole(url);
+    await source.query(`GRANT USAGE ON SCHEMA mmmq_inbox TO ${role.name}`);
+    await source.query(`GRANT ALL ON ALL TABLES IN SCHEMA mmmq_inbox TO ${role.name}`);
+    const { expectStored } = await deliver('pg', {}, ({ callAll }) => callAll('each'), role.url);
+    await expectStored('each', 'each', 'each');
   });
 
   it('store directly without currentTransaction', async () => {
