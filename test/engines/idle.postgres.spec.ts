@@ -1,3 +1,4 @@
+import { writeFile } from 'node:fs/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
 import type { Claim } from '../../src/core/index.js';
 import type { PostgresOptions } from '../../src/engines/postgres/index.js';
@@ -116,6 +117,34 @@ describe('the lease of an idle node', () => {
     const { logged } = await open(role.url);
     await renewals(2);
     expect(await valueOf("SELECT isfinite(expires_at) FROM nodes WHERE host <> 'h'")).toBe(true);
+    expect(logged.filter((line) => line.includes('failed'))).toEqual([]);
+  });
+});
+
+describe('slots that a promotion has damaged', () => {
+  const PAGE_BYTES = 8192;
+
+  // PostgreSQL 17.6 leaves them so. A server with the fix does not.
+  beforeEach(async () => {
+    await (await open()).close();
+    const paths = await valueOf(`SELECT array_agg(current_setting('data_directory') || '/' ||
+      pg_relation_filepath('lease_' || n)) FROM generate_series(1, 32) n`);
+    await server.local.restart(async () => {
+      for (const path of paths as string[]) await writeFile(path, Buffer.alloc(PAGE_BYTES));
+    });
+  });
+
+  it('are replaced, also the unused ones, which pg_dump reads too', async () => {
+    await open();
+    expect(await valueOf('SELECT count(*)::int FROM lease_32')).toBe(1);
+    await untilInSlots(1);
+  });
+
+  it('cause no outage in a node that may not replace them', async () => {
+    const role = await server.createRole(url);
+    await sql(url, grantsOf(schema, role.name));
+    const { logged } = await open(role.url);
+    await renewals(3);
     expect(logged.filter((line) => line.includes('failed'))).toEqual([]);
   });
 });

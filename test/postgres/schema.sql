@@ -542,6 +542,20 @@ BEGIN
   RETURN FOUND;
 END $f$;
 
+CREATE FUNCTION create_slot(p_slot integer)
+RETURNS void LANGUAGE plpgsql AS $f$
+DECLARE
+  v_role regrole;
+BEGIN
+  EXECUTE format('CREATE UNLOGGED SEQUENCE lease_%s', p_slot);
+  EXECUTE format('GRANT SELECT ON SEQUENCE lease_%s TO PUBLIC', p_slot);
+  FOR v_role IN SELECT grantee FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner)))
+    WHERE oid = 'nodes'::regclass AND privilege_type = 'UPDATE' AND grantee <> 0
+  LOOP
+    EXECUTE format('GRANT UPDATE ON SEQUENCE lease_%s TO %s', p_slot, v_role);
+  END LOOP;
+END $f$;
+
 CREATE FUNCTION create_topic(p_name text)
 RETURNS text LANGUAGE plpgsql AS $f$
 DECLARE
@@ -2530,6 +2544,8 @@ END $f$;
 CREATE FUNCTION remove_nodes(p_name text)
 RETURNS void LANGUAGE plpgsql AS $f$
 BEGIN
+  -- A node gives its name when it starts a session, so also after each failover.
+  IF p_name IS NOT NULL THEN PERFORM replace_damaged_slots(); END IF;
   IF NOT EXISTS (SELECT FROM nodes WHERE (lease_end(expires_at, slot) > clock_timestamp()) IS NOT TRUE OR name = p_name)
   THEN RETURN; END IF;
   UPDATE cluster SET claims_version = claims_version + 1;
@@ -2556,8 +2572,14 @@ BEGIN
     END IF;
   END IF;
   IF v_node.slot IS NULL THEN RETURN renew_session(p_session, p_lease_ms); END IF;
-  -- With false, the session's currval and lastval stay as they are.
-  PERFORM setval('lease_' || v_node.slot, (1000 * extract(epoch FROM clock_timestamp()))::bigint + p_lease_ms, false);
+  BEGIN
+    -- With false, the session's currval and lastval stay as they are.
+    PERFORM setval(
+      'lease_' || v_node.slot, (1000 * extract(epoch FROM clock_timestamp()))::bigint + p_lease_ms, false);
+  EXCEPTION WHEN OTHERS THEN
+    -- A damaged or missing slot is no outage.
+    RETURN renew_session(p_session, p_lease_ms);
+  END;
   IF NOT isfinite(v_node.expires_at) THEN RETURN true; END IF;
   UPDATE nodes SET expires_at = 'infinity', slot = v_node.slot, lease_ms = p_lease_ms WHERE session = p_session;
   RETURN FOUND;
@@ -2569,6 +2591,23 @@ BEGIN
   PERFORM remove_nodes(NULL);
   UPDATE nodes SET expires_at = clock_timestamp() + p_lease_ms * interval '1ms' WHERE session = p_session;
   RETURN FOUND;
+END $f$;
+
+CREATE FUNCTION replace_damaged_slots()
+RETURNS void LANGUAGE plpgsql SET lock_timeout=100ms AS $f$
+DECLARE
+  v_is_intact boolean;
+BEGIN
+  FOR v_slot IN 1..32 LOOP
+    CONTINUE WHEN to_regclass('lease_' || v_slot) IS NULL;
+    EXECUTE format('SELECT EXISTS (SELECT FROM lease_%s)', v_slot) INTO v_is_intact;
+    CONTINUE WHEN v_is_intact;
+    EXECUTE format('DROP SEQUENCE lease_%s', v_slot);
+    PERFORM create_slot(v_slot);
+  END LOOP;
+EXCEPTION WHEN OTHERS THEN
+  -- Only their owner may replace them, and a node works without.
+  RETURN;
 END $f$;
 
 CREATE FUNCTION start_session(p_session uuid, p_lease_ms integer, p_name text, p_host text, p_started_at_ms bigint)

@@ -13,22 +13,40 @@ const SLOTS = 32;
 export const LEASE_SLOTS: string = `
 ALTER TABLE nodes ADD slot integer, ADD lease_ms integer;
 
-DO $slots$
+CREATE FUNCTION create_slot(p_slot integer) RETURNS void LANGUAGE plpgsql AS $f$
 DECLARE
   v_role regrole;
 BEGIN
-  -- Earlier servers have no unlogged sequences.
-  IF current_setting('server_version_num')::integer < 150000 THEN RETURN; END IF;
-  FOR v_slot IN 1..${SLOTS} LOOP
-    EXECUTE format('CREATE UNLOGGED SEQUENCE lease_%s', v_slot);
-    EXECUTE format('GRANT SELECT ON SEQUENCE lease_%s TO PUBLIC', v_slot);
-    FOR v_role IN SELECT grantee FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner)))
-      WHERE oid = 'nodes'::regclass AND privilege_type = 'UPDATE' AND grantee <> 0
-    LOOP
-      EXECUTE format('GRANT UPDATE ON SEQUENCE lease_%s TO %s', v_slot, v_role);
-    END LOOP;
+  EXECUTE format('CREATE UNLOGGED SEQUENCE lease_%s', p_slot);
+  EXECUTE format('GRANT SELECT ON SEQUENCE lease_%s TO PUBLIC', p_slot);
+  FOR v_role IN SELECT grantee FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner)))
+    WHERE oid = 'nodes'::regclass AND privilege_type = 'UPDATE' AND grantee <> 0
+  LOOP
+    EXECUTE format('GRANT UPDATE ON SEQUENCE lease_%s TO %s', p_slot, v_role);
   END LOOP;
-END $slots$;
+END $f$;
+
+-- Earlier servers have no unlogged sequences.
+SELECT create_slot(n) FROM generate_series(1, ${SLOTS}) n
+WHERE current_setting('server_version_num')::integer >= 150000;
+
+-- Some servers, such as 17.6, leave an unlogged sequence without its row if a standby is promoted soon after the
+-- sequence was created. It then cannot be set, and pg_dump fails for the whole database.
+CREATE FUNCTION replace_damaged_slots() RETURNS void LANGUAGE plpgsql SET lock_timeout = '100ms' AS $f$
+DECLARE
+  v_is_intact boolean;
+BEGIN
+  FOR v_slot IN 1..${SLOTS} LOOP
+    CONTINUE WHEN to_regclass('lease_' || v_slot) IS NULL;
+    EXECUTE format('SELECT EXISTS (SELECT FROM lease_%s)', v_slot) INTO v_is_intact;
+    CONTINUE WHEN v_is_intact;
+    EXECUTE format('DROP SEQUENCE lease_%s', v_slot);
+    PERFORM create_slot(v_slot);
+  END LOOP;
+EXCEPTION WHEN OTHERS THEN
+  -- Only their owner may replace them, and a node works without.
+  RETURN;
+END $f$;
 
 -- Null if the end is unknown: a crash has reset the slot, this is a standby, or the clock was ahead at the renewal.
 CREATE FUNCTION lease_end(p_expires_at timestamptz, p_slot integer) RETURNS timestamptz LANGUAGE plpgsql AS $f$
@@ -46,6 +64,8 @@ END $f$;
 -- Removes the nodes whose lease has expired, and those with the name. A lease with an unknown end starts again.
 CREATE OR REPLACE FUNCTION remove_nodes(p_name text) RETURNS void LANGUAGE plpgsql AS $f$
 BEGIN
+  -- A node gives its name when it starts a session, so also after each failover.
+  IF p_name IS NOT NULL THEN PERFORM replace_damaged_slots(); END IF;
   IF NOT EXISTS (SELECT FROM nodes WHERE (lease_end(expires_at, slot) > clock_timestamp()) IS NOT TRUE OR name = p_name)
   THEN RETURN; END IF;
   UPDATE cluster SET claims_version = claims_version + 1;
@@ -72,11 +92,17 @@ BEGIN
     END IF;
   END IF;
   IF v_node.slot IS NULL THEN RETURN renew_session(p_session, p_lease_ms); END IF;
-  -- With false, the session's currval and lastval stay as they are.
-  PERFORM setval('lease_' || v_node.slot, (1000 * extract(epoch FROM clock_timestamp()))::bigint + p_lease_ms, false);
+  BEGIN
+    -- With false, the session's currval and lastval stay as they are.
+    PERFORM setval(
+      'lease_' || v_node.slot, (1000 * extract(epoch FROM clock_timestamp()))::bigint + p_lease_ms, false);
+  EXCEPTION WHEN OTHERS THEN
+    -- A damaged or missing slot is no outage.
+    RETURN renew_session(p_session, p_lease_ms);
+  END;
   IF NOT isfinite(v_node.expires_at) THEN RETURN true; END IF;
   UPDATE nodes SET expires_at = 'infinity', slot = v_node.slot, lease_ms = p_lease_ms WHERE session = p_session;
   RETURN FOUND;
 END $f$;
-GRANT EXECUTE ON FUNCTION lease_end, renew_in_slot TO PUBLIC;
+GRANT EXECUTE ON FUNCTION lease_end, renew_in_slot, replace_damaged_slots TO PUBLIC;
 `;
