@@ -88,3 +88,41 @@ describe('an event survives kill -9 of its publisher and of a replica', () => {
     TIMEOUT_MS,
   );
 });
+
+describe('an event with a class that only the new release has', () => {
+  it.each([
+    ['a directory', newDirectory],
+    ['PostgreSQL', newDatabase],
+  ])(
+    'waits for the end of a rolling deploy on %s',
+    async (_name, newStore) => {
+      const store = await newStore();
+      const old = shop({ store, way: 'old release', work: true });
+      await old.printed(/^handled old release$/m);
+      const next = shop({ store, way: 'new class', work: true });
+      await old.printed(/class Rushed/);
+      await old.end();
+
+      expect(linesOf(old, 'onError: ')).toEqual([]);
+      await next.printed(/^handled new class$/m);
+    },
+    TIMEOUT_MS,
+  );
+
+  it(
+    'becomes a dead letter after a rollback',
+    async () => {
+      const store = await newDirectory();
+      const old = shop({ store, way: 'old release', work: true });
+      const next = shop({ store, way: 'new class' });
+      await old.printed(/class Rushed/);
+      await next.end();
+      await old.printed(/^onError: /m);
+
+      expect(linesOf(old, 'onError: ')).toEqual([
+        expect.stringContaining('class Rushed, which this handler does not have'),
+      ]);
+    },
+    TIMEOUT_MS,
+  );
+});

@@ -31,6 +31,9 @@ class Placed {
   }
 }
 
+class Rushed extends Placed {}
+const Emitted = way === 'new class' ? Rushed : Placed;
+
 class Handlers {
   async handle({ label }) {
     print(`handled ${label}`);
@@ -38,7 +41,7 @@ class Handlers {
   }
 }
 const method = Object.getOwnPropertyDescriptor(Handlers.prototype, 'handle');
-DurableOnEvent('placed', { name: 'mailer', classes: [Placed] })(Handlers.prototype, 'handle', method);
+DurableOnEvent('placed', { name: 'mailer', classes: [Placed, Emitted] })(Handlers.prototype, 'handle', method);
 DurableEventsHandler(Placed, { name: 'projection' })(Handlers);
 
 async function inTransaction(run) {
@@ -97,7 +100,7 @@ const TRANSACTIONS = {
   trackTransactions: (run) => txHost.withTransaction(run),
   withTransaction: (run) => inTransaction((client) => withTransaction(pgTransaction(client), run)),
 };
-const emit = (id) => emitter.emit('placed', new Placed(id));
+const emit = (id) => emitter.emit('placed', new Emitted(id));
 const nextTurn = () => new Promise(setImmediate);
 const rejected = ({ message }) => print(`rejected: ${message}`);
 const UNSTORABLE = () => undefined;

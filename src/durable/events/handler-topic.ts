@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto';
 import { Logger } from '@nestjs/common';
+import { NodeReports } from '../../broker/dispatcher/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
-import { Reject } from '../../consumer/index.js';
+import { Reject, RetryLater } from '../../consumer/index.js';
 import { callerTransaction, ErrorCode, errorMessage, MmmqError, requireForCommit } from '../../core/index.js';
 import { LOCAL_SETTINGS, type LocalSettings } from '../../local/index.js';
 import { keyProblem } from '../../message/index.js';
@@ -14,6 +15,7 @@ import {
   type PayloadRules,
   readPayload,
   tooLarge,
+  UnknownClass,
   writePayload,
 } from '../payload/index.js';
 import type { EventDeclaration } from './event.decorators.js';
@@ -35,6 +37,9 @@ export interface Subscription<Declaration> {
 const PAYLOAD_TOO_LARGE = 413;
 /** Limits the memory and the log lines of an application that generates classes. */
 const MAX_WARNINGS = 100;
+const UNKNOWN_CLASS_RETRY_MS = 5_000;
+/** A process can emit during its startup, before it has reported its classes. */
+const STARTUP_MS = 60_000;
 const UNTRACKED =
   'was emitted in a transaction that is not tracked, which can commit without an event that it does not await; wrap ' +
   'the adapter in trackTransactions, or use withTransaction (docs/start/transactions.md)';
@@ -48,6 +53,9 @@ export class HandlerTopic implements PayloadRules {
   private readonly logger = new SafeLogger(new Logger('MmmqModule'));
   private readonly producer: Producer;
   private readonly settings: LocalSettings;
+  private readonly reports: NodeReports;
+  /** The section of a node's report that lists the handler's classes. */
+  private readonly section: string;
   private readonly warned = new Set<string>();
 
   private constructor(
@@ -60,6 +68,9 @@ export class HandlerTopic implements PayloadRules {
     this.producer = host.get(Producer);
     this.settings = host.get(LOCAL_SETTINGS);
     this.maxBytes = this.settings.broker.message.maxBytes;
+    this.reports = host.get(NodeReports);
+    this.section = `classes/${handler.name}`;
+    this.reports.add(this.section, () => this.classes.storedNames);
   }
 
   /** Also adds the handlers' listeners. */
@@ -70,7 +81,7 @@ export class HandlerTopic implements PayloadRules {
     return handlers.flatMap((handler) => {
       const topic = new HandlerTopic(handler, host);
       // A message without a key waits for no other, so this order serves both kinds of handler.
-      host.listen(handler, { order: 'key' }, (content) => handler.call(topic.argumentsIn(content)));
+      host.listen(handler, { order: 'key' }, (content) => topic.deliver(content));
       return handler.declarations.map((declaration) => ({ declaration, topic }));
     });
   }
@@ -125,11 +136,33 @@ export class HandlerTopic implements PayloadRules {
     this.settings.consumer.onListenerError?.(error, { dispatcher, listener, topic, ...message, ...trace, ...outcome });
   }
 
-  private argumentsIn(content: unknown): unknown[] {
+  private deliver(content: unknown): Promise<void> {
     const args = (content as Partial<StoredEvent> | null)?.args;
     if (!Array.isArray(args))
       throw new Reject('content: must have the array args; emit the event, and do not produce it');
-    return readPayload(args, this.classes);
+    try {
+      return this.handler.call(readPayload(args, this.classes));
+    } catch (error) {
+      if (error instanceof UnknownClass) return this.postponeOrReject(error);
+      throw error;
+    }
+  }
+
+  /** During a rolling deploy, the old process still runs the handler while the new one emits its new classes. */
+  private async postponeOrReject(error: UnknownClass): Promise<never> {
+    if (!(await this.mayOtherProcessHave(error.className))) throw error;
+    const reason = `has the class ${error.className}, which this process lacks, and waits for the end of the deploy`;
+    this.warn(reason, () => 'an event');
+    throw new RetryLater(UNKNOWN_CLASS_RETRY_MS, `the event ${reason}`);
+  }
+
+  private async mayOtherProcessHave(className: string): Promise<boolean> {
+    // From memory first, because many events may be waiting.
+    if (this.reports.others<string[]>(this.section).some(({ section }) => section?.includes(className))) return true;
+    const others = (await this.reports.nodes<string[]>(this.section)).filter(({ node }) => !node.isSelf);
+    return others.some(
+      ({ node, section }) => section?.includes(className) ?? Date.now() - node.startedAtMs < STARTUP_MS,
+    );
   }
 }
 

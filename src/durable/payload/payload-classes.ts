@@ -45,6 +45,10 @@ export class PayloadClasses {
     }
   }
 
+  get storedNames(): readonly string[] {
+    return [...this.byName.keys()];
+  }
+
   named(name: string): PayloadClass | undefined {
     return this.byName.get(name);
   }

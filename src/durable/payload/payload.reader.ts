@@ -4,6 +4,13 @@ import type { PayloadClasses } from './payload-classes.js';
 
 const BUILT_IN_ERRORS = [AggregateError, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
 
+export class UnknownClass extends Reject {
+  constructor(readonly className: string) {
+    const remedy = 'add a class with that name to the option classes, and redrive the dead letter';
+    super(`the event was stored with the class ${className}, which this handler does not have; ${remedy}`);
+  }
+}
+
 /**
  * Restores what `writePayload` has returned. It calls no constructor and no setter of the application.
  * @throws {Reject} if a stored class or type is unknown
@@ -70,10 +77,7 @@ class PayloadReader {
     const className = stored['$class'] as string | undefined;
     if (className === undefined) return isError ? builtInError(stored['name']) : {};
     const type = this.classes.named(className);
-    if (type === undefined) {
-      const remedy = 'add a class with that name to the option classes, and redrive the dead letter';
-      throw new Reject(`the event was stored with the class ${className}, which this handler does not have; ${remedy}`);
-    }
+    if (type === undefined) throw new UnknownClass(className);
     const prototype = type.prototype as object;
     const instance = (isError ? Object.setPrototypeOf(new Error(), prototype) : Object.create(prototype)) as object;
     // The methods of decimal.js need the field that the writer has left out.
