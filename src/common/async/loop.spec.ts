@@ -128,13 +128,13 @@ describe('Loop', () => {
     [true, systemClock],
     [false, unreferencedClock],
   ])('keeps the process alive only with the system clock: %s', async (isReferenced, clock) => {
-    const setTimer = jest.spyOn(globalThis, 'setTimeout');
+    const referencedTimers = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length;
+    const before = referencedTimers();
     const loop = new Loop(manualTask().task, { clock });
     loop.start(60_000);
-    const timers = setTimer.mock.results.map(({ value }) => (value as NodeJS.Timeout).hasRef());
-    setTimer.mockRestore();
+    const added = referencedTimers() - before;
     await loop.stop();
-    expect(timers).toEqual([isReferenced]);
+    expect(added).toBe(isReferenced ? 1 : 0);
   });
 });
 
