@@ -175,7 +175,9 @@ describe('mmmq publish', () => {
       expect(await run('publish lines --ndjson --id load', { input })).toEqual({
         code: 1,
         output: 'Published 2 messages; 2 rejected.\n',
-        notes: expect.stringMatching(/^mmmq: line 3: the content is not one JSON value\nmmmq: line 4: .*content.*\n$/),
+        notes: expect.stringMatching(
+          /^mmmq: line 3: the content is not one JSON value: .* at column 2\nmmmq: line 4: .*content.*\n$/,
+        ),
       });
     }
     expect(await ok('messages lines')).toMatch(
@@ -195,6 +197,12 @@ describe('mmmq publish', () => {
     expect(await offsetsOf('messages many --key k7')).toEqual([7, 207, 407]);
   });
 
+  it.each(['utf8', 'utf16le'] as const)('gives the line and column of a mistake in a %s file', async (encoding) => {
+    const file = join(directory, 'comma.json');
+    await writeFile(file, '\ufeff{\r\n  "é": 1,,\r\n}\r\n', encoding);
+    expect(await run(`publish bad --file ${file}`)).toEqual(failure(2, 'field name at line 2, column 10;'));
+  });
+
   it('waits when its token is over its rate', async () => {
     const script = { env: { MMMQ_TOKEN: 'mmmq_limited' }, input: ['1\n'.repeat(20)] };
     expect(await ok('publish rated --ndjson --batch 5', script)).toBe('Published 20 messages.\n');
@@ -210,6 +218,7 @@ describe('mmmq publish', () => {
 
   it.each([
     ['publish bad 1,"key":"x"', 'not one JSON value'],
+    ['schedules put bad --cron @daily --topic bad --content [1,]', 'at line 1, column 4'],
     ['publish bad null', 'content'],
     ['publish a..b 1', 'invalid topic'],
     ['publish bad 1 -H a=1 -H A=2', 'its own name'],

@@ -1,4 +1,4 @@
-import { isJson } from '../../common/json/index.js';
+import { type JsonMistake, jsonMistakeIn, mistakeText } from '../json-mistake.js';
 import { CommandError } from './command.error.js';
 
 export interface BodyOptions {
@@ -11,16 +11,23 @@ export interface BodyOptions {
   readonly ttl?: number;
 }
 
+export class NotJsonError extends CommandError {
+  constructor(readonly mistake: JsonMistake) {
+    super(
+      `the content is not one JSON value: ${mistakeText(mistake)}; ` +
+        'correct it, or use --text for a string or --ndjson for a value per line',
+    );
+  }
+}
+
 /**
  * Wraps content in a message without parsing it, so that its bytes stay as they are.
- * @throws {CommandError} unless the content is one JSON value; anything else could add fields to the message
+ * @throws {NotJsonError} unless the content is one JSON value; anything else could add fields to the message
  */
 export function bodyOf(topic: string, content: Buffer, options: BodyOptions): Buffer {
   const { id, key, header, text, delay: delayMs, deliverAt, ttl: ttlMs } = options;
-  if (text !== true && !isJson(content))
-    throw new CommandError(
-      'the content is not one JSON value; use --text for a string, or --ndjson for a value per line',
-    );
+  const mistake = text === true ? undefined : jsonMistakeIn(content);
+  if (mistake !== undefined) throw new NotJsonError(mistake);
   const fields = JSON.stringify({
     topic,
     id,

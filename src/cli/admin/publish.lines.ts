@@ -4,7 +4,7 @@ import type { Context } from './command-context.js';
 import { CommandError } from './command.error.js';
 import { amount, counted } from './human.js';
 import { type Line, linesOf } from './input.js';
-import { assertDelayed, bodyOf, type BodyOptions } from './publish.body.js';
+import { assertDelayed, bodyOf, type BodyOptions, NotJsonError } from './publish.body.js';
 import { sendPublish } from './publish.request.js';
 import { detailOf } from './response.errors.js';
 import type { Input } from './shell.js';
@@ -81,8 +81,9 @@ export class LinePublisher {
       const id = options.id === undefined ? undefined : `${options.id}-${number}`;
       return [{ number, bytes: bodyOf(this.topic, bytes, { ...options, id }) }];
     } catch (error) {
-      if (!(error instanceof CommandError)) throw error;
-      this.reject(number, error.message.split(';')[0]);
+      if (!(error instanceof NotJsonError)) throw error;
+      const { rule, column } = error.mistake;
+      this.reject(number, `the content is not one JSON value: ${rule} at column ${column}`);
       return [];
     }
   }

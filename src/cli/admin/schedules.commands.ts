@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander';
 import type { ScheduleRequest, ScheduleRun, ScheduleView } from '../../admin-api/index.js';
+import { jsonMistakeIn, mistakeText } from '../json-mistake.js';
 import { header, repeated } from './arguments.js';
 import { route } from './broker.client.js';
 import { type Commands, confirm, type Context, YES } from './command-context.js';
@@ -83,11 +84,12 @@ async function put({ client, output, options }: Context<PutOptions>, name: strin
 }
 
 function contentOf(json: string | undefined): unknown {
-  try {
-    return json === undefined ? undefined : JSON.parse(json);
-  } catch {
-    throw new CommandError(`--content must be one JSON value, such as '{"kind":"daily"}' or '"text"'`);
-  }
+  if (json === undefined) return undefined;
+  const mistake = jsonMistakeIn(Buffer.from(json));
+  if (mistake === undefined) return JSON.parse(json);
+  throw new CommandError(
+    `--content must be one JSON value, such as '{"kind":"daily"}' or '"text"': ${mistakeText(mistake)}`,
+  );
 }
 
 async function run(context: Context<{ readonly idempotencyKey?: string }>, name: string): Promise<void> {

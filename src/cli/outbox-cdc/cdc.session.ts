@@ -11,6 +11,7 @@ import { ExitCode } from '../exit-code.js';
 import { escapeControls } from '../format-lines.js';
 import { inputError } from '../input.error.js';
 import { withDatabase, type DatabaseTarget } from '../outbox-database.js';
+import { jsonMistakeIn, mistakeText } from '../json-mistake.js';
 
 export type CdcTools = typeof import('../../outbox/cdc-tools/index.js');
 type KafkaOptions = Parameters<typeof KafkaTopicReader.open>[0];
@@ -117,7 +118,10 @@ async function readJson(shell: Shell, path: string): Promise<Partial<KafkaOption
     .catch((error: unknown) => {
       throw inputError(`cannot read --kafka-config ${path}: ${errorMessage(error)}`);
     });
-  const value = parseJson(decodeFile(bytes) ?? '');
+  const text = decodeFile(bytes);
+  const value = parseJson(text ?? '');
   if (isObject(value)) return value;
-  throw inputError(`${path} must be a JSON object in UTF-8 with bootstrapServers, securityProfile and credentials`);
+  const rule = `${path} must be a JSON object in UTF-8 with bootstrapServers, securityProfile and credentials`;
+  const mistake = text === undefined ? undefined : jsonMistakeIn(Buffer.from(text));
+  throw inputError(mistake === undefined ? rule : `${rule}: ${mistakeText(mistake)}`);
 }

@@ -5,7 +5,7 @@ export class JsonScanError extends MmmqError {
   constructor(
     readonly position: number,
     readonly kind: 'syntax' | 'depth',
-    rule: string,
+    readonly rule: string,
   ) {
     super(ErrorCode.INVALID_VALUE, `${rule}, at byte ${position}`);
   }
