@@ -12,6 +12,7 @@ export {
 } from './access-scope.js';
 export { Acknowledgement, acknowledgementOf, acknowledgementsOf } from './acknowledgement.js';
 export type { ConsumerClient, ConsumerReply, ConsumerRequest } from './consumer-client.port.js';
+export { contentMatcher } from './content-matcher.js';
 export {
   isKafkaTarget,
   isQueueTarget,

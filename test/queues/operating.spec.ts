@@ -164,6 +164,13 @@ describe('a job', () => {
 });
 
 describe('a search', () => {
+  it('finds a job by the text that the console shows, in the same case', async () => {
+    await queueOn(dir).addBulk([41, 42].map((orderId) => ({ name: 'receipt', data: { orderId } })));
+    const found = async (text: string) => (await json(['queues', 'jobs', 'mail', '--text', text])).items;
+    expect(await found('"orderId": 42')).toMatchObject([{ id: '2' }]);
+    expect(await found('"orderid": 42')).toEqual([]);
+  });
+
   it('finds jobs by id, name, time and text, across steps and pages', async () => {
     const queue = queueOn(dir);
     await queue.addBulk(numbered(600));

@@ -1,3 +1,4 @@
+import { contentMatcher } from '../../../core/index.js';
 import {
   type Job,
   JOB_STATES,
@@ -107,16 +108,13 @@ function patternOf({ state, failedReason }: JobView): string | undefined {
   return state === 'failed' ? errorPatternOf(failedReason) : undefined;
 }
 
-function matches(view: JobView, filter: JobFilter): boolean {
-  const { name, data } = view;
-  if (filter.error !== undefined && patternOf(view) !== filter.error) return false;
-  if (filter.name !== undefined && name !== filter.name) return false;
-  // The data is JSON, in which a quote or a line break of the text is escaped.
-  return filter.text === undefined || data.includes(filter.text) || data.includes(escaped(filter.text));
-}
-
-function escaped(text: string): string {
-  return JSON.stringify(text).slice(1, -1);
+function matcherOf({ error, name, text }: JobFilter): (view: JobView) => boolean {
+  // Case matters, because the same filter selects the jobs that a script removes.
+  const hasText = text === undefined ? undefined : contentMatcher(text, { ignoresCase: false });
+  return (view) =>
+    (error === undefined || patternOf(view) === error) &&
+    (name === undefined || view.name === name) &&
+    (hasText === undefined || hasText(view.data));
 }
 
 export function dueAtOf(job: Job): number | undefined {
@@ -137,10 +135,9 @@ async function matching<Item>(
   filter: JobFilter,
   itemOf: (job: Job, view: JobView) => Item,
 ): Promise<Item[]> {
+  const matches = matcherOf(filter);
   const read = (job: Job): Promise<Item[]> =>
-    Promise.resolve(
-      withViewOrStandIn(tx, job, (view) => (!isGone(view) && matches(view, filter) ? [itemOf(job, view)] : [])),
-    );
+    Promise.resolve(withViewOrStandIn(tx, job, (view) => (!isGone(view) && matches(view) ? [itemOf(job, view)] : [])));
   return (await Promise.all(jobs.map(read))).flat();
 }
 
