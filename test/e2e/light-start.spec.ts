@@ -10,7 +10,10 @@ import { builtFiles, DIST, modulesIn } from '../support/built-package.js';
 import { type NodeProcessOptions, nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 
-/** What the example loads beyond an empty Nest application. Before you add one, see "Loading" in ARCHITECTURE.md. */
+/**
+ * What the example loads beyond an empty Nest application. Before you add one, see
+ * docs/internals/code-rules.md#loading.
+ */
 const PACKAGES = [
   '@nestjs/event-emitter',
   'eventemitter2',
@@ -129,7 +132,7 @@ function foldersIn(files: readonly string[], folders: readonly string[]): string
 }
 
 interface Load {
-  /** Each file costs time and memory at every start. See "Loading" in ARCHITECTURE.md before you raise this. */
+  /** Each file costs time and memory at every start. See docs/internals/code-rules.md#loading before raising this. */
   readonly maxFiles: number;
   readonly used: readonly string[];
   readonly unused: readonly string[];
