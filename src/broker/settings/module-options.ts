@@ -56,7 +56,7 @@ export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention' | 'post
   readonly schedules?: readonly ScheduleDefinition[] | undefined;
   /**
    * Lets `TransactionalPublisher` work without a handle, as inside `@Transactional()`:
-   * `() => typeOrmTransaction(txHost.tx)`. `produce` never joins a transaction.
+   * `() => typeOrmTransaction(txHost.tx)`. `produce` joins only inside `withTransaction`.
    */
   readonly currentTransaction?: CurrentTransaction | undefined;
 };
