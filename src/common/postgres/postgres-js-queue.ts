@@ -3,7 +3,7 @@ import { CALL_OUTLIVED } from './no-transaction.js';
 
 /*
  * While its connection is busy, a transaction of postgres.js puts each statement in a queue. It abandons that queue
- * when it ends, and does not show that it has. A statement behind the COMMIT is then never sent, and never settles.
+ * when it ends, and does not show that it has. A statement after the COMMIT is then never sent, and never settles.
  * The queue keeps its order, so if a later statement gets a response first, the earlier one has been abandoned.
  */
 
