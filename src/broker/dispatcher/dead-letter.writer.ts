@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { deadLetterOf, PublishRefusedError, type DeadLetter } from '../../message/index.js';
-import type { TopicQueueService } from '../topic-queue/index.js';
+import type { DeliveryInterceptor, TopicQueueService } from '../topic-queue/index.js';
 
 /**
  * Stores a dead letter.
@@ -9,7 +9,9 @@ import type { TopicQueueService } from '../topic-queue/index.js';
  * @returns its offset, or undefined if another node has stored it with a different reason or count
  */
 export async function writeDeadLetter(
-  topicQueues: Pick<TopicQueueService, 'append' | 'onDeadLetter' | 'interceptor'>,
+  topicQueues: Pick<TopicQueueService, 'append' | 'onDeadLetter'> & {
+    readonly interceptor?: DeliveryInterceptor | undefined;
+  },
   letter: DeadLetter,
   occasion: string | undefined,
 ): Promise<number | undefined> {

@@ -49,7 +49,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   /** Called by the node that has stored a dead letter. It must not throw. */
   onDeadLetter?: ((letter: DeadLetter) => void) | undefined;
 
-  /** Set by the broker's schedules, before the dispatchers start. */
+  /** @internal set by the broker's schedules, before the dispatchers start */
   interceptor?: DeliveryInterceptor | undefined;
 
   /** @internal set only if metrics are on */
