@@ -7,6 +7,7 @@ import { ErrorCode, MmmqError } from '../../src/core/index.js';
 import { Database } from '../../src/engines/postgres/database.js';
 import { DEFAULT_LIMITS } from '../../src/queues/model/index.js';
 import { JobDatabase } from '../../src/queues/postgres/job-database.js';
+import { JobNotifications } from '../../src/queues/postgres/job-notifications.js';
 import { ShortSteps } from '../../src/queues/postgres/short-step.js';
 import { newSchemaName, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
@@ -223,6 +224,7 @@ describe('a crash between the two commits of a step', () => {
 
 describe('the barrier', () => {
   it('writes nothing for the reads, takes and polls of an idle queue, also in a new process', async () => {
+    const trials = jest.spyOn(JobNotifications.prototype, 'receivesTrial').mock;
     const writer = await open();
     await add(writer, 'later', QUEUE, { delay: DAY_MS });
     const before = await nextXid();
@@ -233,7 +235,10 @@ describe('the barrier', () => {
       await work('take', QUEUE, TAKER);
       await poll(node);
     }
-    expect([await nextXid(), await markerCount()]).toEqual([before, 0]);
+    // Each node sends itself one notification before it listens, which takes a transaction id.
+    await untilTrue(async () => trials.results.length >= 2);
+    await Promise.allSettled(trials.results.map(({ value }) => value));
+    expect([Number(await nextXid()) - Number(before), await markerCount()]).toEqual([2, 0]);
   });
 
   it('lets other nodes use the queue while a step waits in it, and stores that step once if it fails', async () => {
