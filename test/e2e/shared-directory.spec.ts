@@ -176,12 +176,11 @@ describe('processes that share a directory', () => {
     } finally {
       await queue.close();
     }
+    const expected = ['owner got job running', 'owner thread started', 'owner got job meanwhile'];
+    expect(lines(/got job|thread started/)).toEqual(expected);
+    // Its worker outlives the application, and takes the directory over in a thread of its own.
     await owner.close();
-    expect(lines(/got job|thread started| error /)).toEqual([
-      'owner got job running',
-      'owner thread started',
-      'owner got job meanwhile',
-    ]);
+    expect(lines(/got job| error /)).toEqual(['owner got job running', 'owner got job meanwhile']);
   });
 
   it('keep topics and jobs when the owner of both is killed', async () => {
