@@ -22,14 +22,14 @@ export function producerCaller(
 ): ProducerCaller {
   const headers: ProducerCaller['headers'] = context && ((given) => headersWithContext(given, context));
   const warn = current === undefined || joinsTransaction ? undefined : warningOnce(current);
-  const join: ProducerCaller['join'] = (send, errorIn) => {
+  const join: ProducerCaller['transaction'] = (send, errorIn) => {
     const run = (transaction: StagingTransaction | undefined): ReturnType<typeof send> => {
       if (transaction === undefined) warn?.();
       return send(transaction && joined(transaction, publisher));
     };
     return plainCall(joinsTransaction ? current : undefined, run, errorIn);
   };
-  return { headers, join };
+  return { headers, transaction: join };
 }
 
 function joined(transaction: StagingTransaction, publisher: TransactionalPublisher): JoinedTransaction {

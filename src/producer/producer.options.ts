@@ -82,7 +82,7 @@ export interface ProducerCaller {
    * Runs the call with the transaction that it joins, if any. It may first wait for the outcome of one.
    * @param errorIn finds a failure that the call returns and does not throw
    */
-  readonly join?: <Result>(
+  readonly transaction?: <Result>(
     send: (transaction: JoinedTransaction | undefined) => Promise<Result>,
     errorIn?: (result: Result) => unknown,
   ) => Promise<Result>;

@@ -265,7 +265,7 @@ export class Producer {
     send: (joined: JoinedMessages | undefined) => Promise<Result>,
     errorIn?: (result: Result) => unknown,
   ): Promise<Result> {
-    const { join } = this.deps.caller;
+    const join = this.deps.caller.transaction;
     if (join === undefined) return send(undefined);
     return join((transaction) => {
       const joined = transaction && new JoinedMessages(transaction);
