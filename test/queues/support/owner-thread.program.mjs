@@ -46,7 +46,8 @@ async function work({ name: job, data: { holdUntil, blocksUntil, kills } }) {
 const connection = mmmqConnection({
   dir,
   lockWaitMs: options.lockWaitMs ?? 60_000,
-  deferIndexSync: options.deferIndexSync,
+  // A release rejects an option that it does not know, even if it is undefined.
+  ...(options.deferIndexSync && { deferIndexSync: true }),
 });
 const queue = new Queue('mail', { connection }).on('error', report);
 const worker = works && new Worker('mail', work, { connection, stalledInterval: 50, ...settings }).on('error', report);
