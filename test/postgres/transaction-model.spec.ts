@@ -239,6 +239,14 @@ describe.each(Object.keys(TRANSACTION_LIBRARIES))('concurrent requests through %
         }),
       );
     received.length = 0;
+    // It refuses every statement of the outer transaction while a savepoint is open.
+    if (name === 'Prisma 8') {
+      for (const commits of [true, false])
+        await expect(request('refused', commits)).rejects.toThrow(/Savepoint .* is open/);
+      await untilDelivered(app, { timeoutMs: 60_000 });
+      expect(received).toEqual([]);
+      return;
+    }
     await request('released', true);
     const error = await request('declined', false).catch((thrown: unknown) => thrown);
     await untilDelivered(app, { timeoutMs: 60_000 });

@@ -102,7 +102,11 @@ export const LIBRARIES = available<(url: string) => Library | Promise<Library>>(
         // Not flushed here, so the insert comes after the listener has returned.
         save: async (em: MikroOrmManager, id) => void em.persist(em.create(order, { id, item: 'tea' })),
         run: (em: MikroOrmManager, text) => em.execute(text),
-        close: () => orm.close(),
+        async close() {
+          const closed = orm.close();
+          // MikroORM 7.1 never releases a connection whose rollback has failed, so its pool waits for the dead ones.
+          if (process.env['MMMQ_TEST_LIBRARIES'] !== 'middle') await closed;
+        },
       };
     },
   ],
