@@ -59,6 +59,10 @@ export const OUTSIDE_GATE = {
       reason: 'It starts many processes on mounts of its own. e2e/shared-directory runs the lock on a local disk.',
       specs: specsIn('e2e', 'two-writers'),
     },
+    {
+      reason: 'It starts processes for each case. The gate runs the same suite on PostgreSQL.',
+      specs: specsIn('e2e', 'listener-patterns'),
+    },
   ],
   console: [
     {
@@ -104,8 +108,8 @@ export const OUTSIDE_GATE = {
       specs: specsIn('queues', 'fault-history faults full-disk heap large-requests outages'),
     },
     {
-      reason: 'Commands and views for operators. The gate has queues/guest, queues/erasure and queues/damage.',
-      specs: specsIn('queues', 'attention import offline-tools operating'),
+      reason: 'Commands and views for operators. The gate has e2e/guest-commands, queues/erasure and queues/damage.',
+      specs: specsIn('queues', 'attention guest import offline-tools operating'),
     },
     {
       reason: 'Further ways to connect or to host a worker. queues/processes and queues/broker run the main ones.',
@@ -127,7 +131,7 @@ export const OUTSIDE_GATE = {
     },
     {
       reason: 'Long runs on the index. The gate has its model test, and queues/crash-sweep on the same log.',
-      specs: specsIn('job-index', 'crash-sweep emptying'),
+      specs: specsIn('job-index', 'crash-sweep emptying twins'),
     },
   ],
   postgres: [
@@ -185,7 +189,7 @@ export const OUTSIDE_GATE = {
       specs: specsIn(
         'queues',
         `attention.postgres connection.postgres conversion.postgres differential.postgres feed.postgres
-        guest.postgres machines.postgres one-group.postgres operating.postgres retention.postgres`,
+        guest.postgres machines.postgres managed.postgres one-group.postgres operating.postgres retention.postgres`,
       ),
     },
     {
@@ -197,18 +201,22 @@ export const OUTSIDE_GATE = {
       specs: specsIn('engines', 'guest-commands.postgres'),
     },
     {
-      reason: 'It installs 370 MB of other library versions. postgres/transaction-races runs the locked versions.',
+      reason: 'It tries each race with each library. The gate has postgres/transaction-model for the same libraries.',
+      specs: specsIn('postgres', 'transaction-races'),
+    },
+    {
+      reason: 'It installs three sets of other library versions. postgres/transaction-model runs the locked versions.',
       specs: specsIn('library-versions', 'versions.postgres'),
     },
   ],
   package: [
     {
       reason: 'Each installs or compiles applications of its own. package/package covers each subpath.',
-      specs: specsIn('package', 'guides nest-add start typed-topics'),
+      specs: specsIn('package', 'guides nest-add prisma-guide start typed-topics'),
     },
     {
-      reason: 'Whole runs of further examples. The gate runs examples/three-services.',
-      specs: specsIn('examples', 'demo orders outbox-shop'),
+      reason: 'Whole runs of further examples. The gate runs examples/durable-handlers.',
+      specs: specsIn('examples', 'demo orders outbox-shop three-services'),
     },
     {
       reason: 'They test the scripts, the benchmarks and the files of deploy/, and not the library.',
@@ -229,7 +237,7 @@ export const OUTSIDE_GATE = {
           'kafka',
           `agreement.kafka cdc-security.kafka cdc.kafka claim-check-guide.kafka claim-check-store.kafka
           engine-replicas.kafka producer-chaos.kafka producer-failover.kafka registry.kafka second-cluster.kafka
-          transaction-clusters.kafka whole-path.kafka`,
+          claim-check.kafka registry-outbox.kafka transaction-clusters.kafka whole-path.kafka`,
         ),
       ],
     },
@@ -261,7 +269,7 @@ export const OUTSIDE_GATE = {
       ),
     },
     {
-      reason: 'It waits for many rebalances. The gate runs the same suite on files and on PostgreSQL.',
+      reason: 'It waits for many rebalances. The gate runs the same suite on PostgreSQL.',
       specs: specsIn('engines', 'listener-patterns.kafka'),
     },
   ],
