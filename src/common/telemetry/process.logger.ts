@@ -28,7 +28,9 @@ export function useNestLogger(Logger: LoggerClass): void {
 
 /** An application may use only `mmmq/bullmq`. Nest loads `reflect-metadata`, so a process without that has no Nest. */
 function findNestLogger(): SafeLogger | null | undefined {
-  if (nestLogger !== undefined || !('getMetadata' in Reflect)) return nestLogger;
+  // On Bun, this would take a plain script for a Nest application, and send its warnings to standard output.
+  const mayHaveNest = 'getMetadata' in Reflect && process.versions['bun'] === undefined;
+  if (nestLogger !== undefined || !mayHaveNest) return nestLogger;
   try {
     useNestLogger((installedRequire()('@nestjs/common') as { Logger: LoggerClass }).Logger);
   } catch {
