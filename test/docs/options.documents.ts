@@ -9,6 +9,7 @@ import { type Option, optionsOf } from './option-types.js';
  *     <!-- Generated from ConsoleOptions, under console, without admin.port admin.host -->
  *
  * "under" gives the names a prefix. "without" leaves out options, or all options of a type.
+ * An option that an earlier section describes in the same words links there.
  * To regenerate the tables: UPDATE_OPTION_TABLES=1 npm run jest -- options.documents
  */
 
@@ -38,29 +39,63 @@ const read = (page: string): string => readFileSync(join(FOLDER, page), 'utf8');
 /** The names of the pages that have a table. */
 export const PAGES = readdirSync(FOLDER).filter((page) => read(page).match(TABLE) !== null);
 
-/** The section of each type's table. An option of such a type links there, instead of repeating it. */
-const SECTIONS = new Map<string, string>(
-  PAGES.flatMap((page) =>
-    [...read(page).matchAll(TABLE)].map(({ 2: type, index, input }) => {
-      const line = input.slice(0, index).split('\n').length;
-      const { anchor } = headingsOf(`docs/reference/${page}`).findLast((heading) => heading.line < line);
-      return [type, `${page}#${anchor}`];
-    }),
-  ),
+/** Pages that describe a shared option in full, in order of preference. Most users need only the first. */
+const HOME_PAGES = ['options.md', 'module-options.md', 'kafka-options.md'];
+/** Descriptions with fewer characters are repeated, because they are quicker to read than a link is to follow. */
+const MIN_LINKED_LENGTH = 120;
+
+const MARKERS = [...new Set([...HOME_PAGES, ...PAGES])].flatMap((page) =>
+  [...read(page).matchAll(TABLE)].map(({ 1: marker, 2: type, 3: under, 4: without = '', index, input }) => {
+    const line = input.slice(0, index).split('\n').length;
+    const { anchor } = headingsOf(`docs/reference/${page}`).findLast((heading) => heading.line < line);
+    return { page, marker, type, under, without, section: `${page}#${anchor}` };
+  }),
 );
+
+/** The section of each type's table. An option of such a type links there, instead of repeating it. */
+const SECTIONS = new Map<string, string>(MARKERS.map(({ type, section }) => [type, section]));
+
+const TABLES = MARKERS.map((marker) => {
+  const omitted = marker.without
+    .split(' ')
+    .flatMap((word) => (/^[A-Z]/.test(word) ? optionsOf(word).map(({ name }) => name) : word));
+  return { ...marker, rows: rowsOf(optionsOf(marker.type), omitted) };
+});
+type Table = (typeof TABLES)[number];
 
 /** The page with its tables up to date. */
 export function renderPage(page: string): string {
-  return read(page).replace(TABLE, (_table, marker: string, type: string, under?: string, without = '') => {
-    const omitted = without
-      .split(' ')
-      .flatMap((word) => (/^[A-Z]/.test(word) ? optionsOf(word).map(({ name }) => name) : word));
-    const rows = rowsOf(optionsOf(type), omitted).map(({ path, byDefault, meaning }) => {
-      const cells = [`\`${under === undefined ? '' : `${under}.`}${path}\``, byDefault, meaning];
-      return `| ${cells.map((cell) => cell.replaceAll('|', '\\|').replaceAll(`(${page}#`, '(#')).join(' | ')} |\n`;
-    });
-    return `${marker}\n\n| Option | Default | Meaning |\n|---|---|---|\n${rows.join('')}`;
+  return read(page).replace(TABLE, (_table, marker: string) => {
+    const table = TABLES.find((each) => each.page === page && each.marker === marker);
+    const lines = cellsOf(table).map(
+      (cells) => `| ${cells.map((cell) => cell.replaceAll('|', '\\|').replaceAll(`(${page}#`, '(#')).join(' | ')} |\n`,
+    );
+    return `${marker}\n\n| Option | Default | Meaning |\n|---|---|---|\n${lines.join('')}`;
   });
+}
+
+/** A line for each option that the table describes, and then one for each section that describes the others. */
+function cellsOf({ page, section, under, rows }: Table): string[][] {
+  const nameOf = ({ path }: Row): string => `\`${under === undefined ? '' : `${under}.`}${path}\``;
+  // An option that is required only inside a group goes where that group goes.
+  const isEssential = ({ path, byDefault }: Row): boolean =>
+    byDefault === 'Required' &&
+    !rows.some((group) => group.path === path.replace(/(\[\])?\.\w+$/, '') && group.path !== path);
+  const linkable = page === HOME_PAGES[0] ? [] : rows.filter((row) => !isEssential(row) && homeOf(row) !== section);
+  const links = [...new Set(linkable.map(homeOf))]
+    .map((home) => ({ home, shared: linkable.filter((row) => homeOf(row) === home) }))
+    .filter(({ shared }) => shared.map(({ meaning }) => meaning).join('').length >= MIN_LINKED_LENGTH);
+  const described = rows.filter((row) => !links.some(({ shared }) => shared.includes(row)));
+  return [
+    ...described.map((row) => [nameOf(row), row.byDefault, row.meaning]),
+    ...links.map(({ home, shared }) => [shared.map(nameOf).join(', '), '', `See [the shared options](${home}).`]),
+  ];
+}
+
+/** The first section that has an option with this name, default and description. */
+function homeOf(row: Row): string {
+  const textOf = ({ path, byDefault, meaning }: Row): string => [path.split('.').at(-1), byDefault, meaning].join();
+  return TABLES.find(({ rows }) => rows.some((other) => textOf(other) === textOf(row))).section;
 }
 
 /**

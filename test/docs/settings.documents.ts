@@ -78,8 +78,11 @@ A key's variable is its name in upper case, with \`_\` for each \`.\` and \`-\`:
 Startup fails on an invalid value, an unknown key or an unknown \`MMMQ_…\` variable, except for those that Kubernetes
 sets for a Service.
 
-An embedded broker takes the settings only as [module options](modules.md#options-and-types), in camel case, with the
+An embedded broker takes the settings only as [module options](module-options.md#brokermodule), in camel case, with the
 same defaults and rules. Of the forms below, only \`~\` applies there.
+
+The file that \`mmmq init\` writes explains each setting in a comment. Where a default is "none" here, the option's
+description says what applies without it.
 
 ## Values
 
@@ -99,6 +102,7 @@ If a directory whose name literally contains the \`~\` or the placeholder alread
 it and logs a warning.
 `;
 
+/** A section with `options` links to the table that describes its settings, and does not describe them again. */
 const REFERENCE_SECTIONS = [
   {
     heading: 'Server',
@@ -107,6 +111,7 @@ const REFERENCE_SECTIONS = [
   },
   {
     heading: 'Engine',
+    options: '[`LocalModule`](module-options.md#localmodule)',
     keys: /^mmmq\.broker\.(engine$|shutdown-grace-ms$|postgres\.)/,
     notes: `The \`postgres\` group needs \`url\` and \`engine: postgres\`. With another engine than \`file\`,
 \`storage.reserve-bytes\` and \`segment.max-bytes\` must keep their defaults, and the data directory must not
@@ -114,8 +119,9 @@ hold topics that were not [migrated](../operations/engines.md#move-a-data-direct
   },
   {
     heading: 'Storage',
+    options: '[`LocalModule`](module-options.md#localmodule)',
     keys: /^mmmq\.broker\.(storage|segment)\./,
-    notes: 'The reserve is the file `.mmmq.reserve` in the data directory.',
+    notes: 'The last message of a segment may exceed `segment.max-bytes`.',
   },
   {
     heading: 'Publishing',
@@ -134,11 +140,13 @@ hold topics that were not [migrated](../operations/engines.md#move-a-data-direct
   },
   {
     heading: 'Job queues',
+    options: '[`LocalModule`](module-options.md#localmodule)',
     keys: /^mmmq\.broker\.queues\./,
     notes: 'The limits apply to every client of the broker.',
   },
   {
     heading: 'Retention',
+    options: '[`events.retention`](options.md#events)',
     keys: /^mmmq\.broker\.retention\./,
     notes: `Without a policy, every message is kept. A policy needs \`patterns\` and at least one of \`max-age-ms\`,
 \`max-bytes\` and \`delivered: true\`. Each is enough to delete a segment.`,
@@ -150,8 +158,10 @@ hold topics that were not [migrated](../operations/engines.md#move-a-data-direct
   },
   {
     heading: 'Authentication',
+    options: '[`console.auth`](options.md#console)',
     keys: /^mmmq\.auth\./,
-    notes: `Authentication is on if there is a token or a \`jwt\` group. \`${TOKENS_VARIABLE}\` holds further tokens
+    notes: `Each token needs a unique name.
+Authentication is on if there is a token or a \`jwt\` group. \`${TOKENS_VARIABLE}\` holds further tokens
 as a JSON or YAML list. \`jwt\` needs \`issuer\`. It also needs \`audience\` or \`client-ids\`, and exactly one of
 \`jwks-file\` and \`jwks-url\`.`,
   },
@@ -167,11 +177,14 @@ as a JSON or YAML list. \`jwt\` needs \`issuer\`. It also needs \`audience\` or 
   },
   {
     heading: 'Schedules',
+    options: '[`events.schedules`](options.md#events)',
     keys: /^mmmq\.schedules\[\]\./,
-    notes: 'Each [schedule](../events/schedules.md) needs `name`, `cron` and `topic`.',
+    notes: `Each [schedule](../events/schedules.md) needs \`name\`, \`cron\` and \`topic\`.
+Quote an expression that starts with \`*\`.`,
   },
   {
     heading: 'Dispatchers',
+    options: '[`DispatcherModule`](module-options.md#dispatchermodule)',
     keys: /^mmmq\.dispatchers\[\]\./,
     notes: `Each [dispatcher](../events/dispatchers.md) needs \`name\`, \`patterns\` and exactly one of \`host\`,
 \`url\` and \`target\`. A \`batch\` group needs \`max-messages\`.`,
@@ -186,20 +199,21 @@ const REFERENCE_KAFKA = `## Kafka
 
 /** Renders docs/reference/settings.md. */
 export function renderSettingsReference(): string {
-  const sections = REFERENCE_SECTIONS.map(({ heading, keys, notes }) => {
+  const sections = REFERENCE_SECTIONS.map(({ heading, options, keys, notes }) => {
     const rows = [...SETTING_ROWS].filter(([path]) => keys.test(path));
-    return `## ${heading}\n\n${markdownTable(rows)}\n\n${notes}\n`;
+    const link = options === undefined ? '' : `The options of ${options} describe these.\n\n`;
+    return `## ${heading}\n\n${link}${markdownTable(rows, options === undefined)}\n\n${notes}\n`;
   });
   return [REFERENCE_HEAD, ...sections, REFERENCE_KAFKA].join('\n');
 }
 
-function markdownTable(rows: readonly (readonly [string, Row])[]): string {
-  const header = ['Key', 'Default', 'Must be', 'Meaning'];
+function markdownTable(rows: readonly (readonly [string, Row])[], hasMeaning: boolean): string {
+  const header = ['Key', 'Default', 'Must be', ...(hasMeaning ? ['Meaning'] : [])];
   const body = rows.map(([path, row]) => [
     code(path),
     row.default === undefined ? 'none' : code(row.default) + (row.followsMemory ? FOLLOWS_MEMORY : ''),
     markdownText(row.rule.description.replace(/^an integer from /, '')),
-    `${markdownText(row.meaning.replace(UNIT, ''))}.`,
+    ...(hasMeaning ? [`${markdownText(row.meaning.replace(UNIT, ''))}.`] : []),
   ]);
   return [header, header.map(() => '---'), ...body].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 }
