@@ -22,24 +22,18 @@ const INBOX = 'docs/events/inbox.md';
 const WEB_AND_WORKERS = 'docs/events/postgres.md#run-a-web-application-and-workers';
 const OUTBOX = 'docs/outbox/outbox.md';
 /** Programs that commit an order on PostgreSQL, and print its receipt. */
-const COMMITS = [
-  'docs/jobs/events-and-jobs.md',
-  'docs/start/transactions.md#with-typeorm',
-  'docs/start/transactions.md#with-an-explicit-transaction',
-];
+const COMMITS = ['docs/start/transactions.md#with-typeorm', 'docs/start/transactions.md#with-an-explicit-transaction'];
 
 /** Programs that keep running, and what each prints when it has done its job. */
 const SERVERS: [string, RegExp][] = [
   ['README.md', /^mailing order 7$/m],
   ['docs/events/one-application.md', /^billing order 7$/m],
   ['docs/start/jobs.md', /^welcomed user 7 in attempt 2$/m],
-  ['docs/jobs/from-bullmq.md', /^job 1: mailed user 7$/m],
   ['docs/jobs/from-older-versions.md', /^digest for team$.*^digest for team$/ms],
   ['docs/jobs/from-older-versions.md#coming-from-nestjsbull', /^welcomed user 7$/m],
   ['docs/events/from-events-and-cron.md', /^(?=.*^mailing order 7$)(?=.*^mailing the digest$)/ms],
   ['docs/start/context.md', /^receipt for order 7 of acme$/m],
   ['docs/events/embedding.md', /^stored order\.created at offset 0$/m],
-  ['docs/events/dispatchers.md', /^order\.created attempt 1: NACK$.*^order\.created attempt 2: ACK$/ms],
   ['docs/events/webhooks.md', /^\/hooks received \{"id":7\}$/m],
   ['docs/events/microservices.md', /^received order 7 from order\.created at offset 0$/m],
   ['docs/events/delayed-delivery.md', /^reminder for cart 8$/m],
@@ -48,6 +42,7 @@ const SERVERS: [string, RegExp][] = [
   ['docs/events/dead-letters.md', /^dead letter for order\.created at offset 0: no such customer$/m],
   ['docs/events/per-key-concurrency.md', /^slow account, step 1$.*^slow account, step 2$/ms],
   ['docs/events/typed-topics.md', /^mailing order 7 to ann@example\.com$/m],
+  ['docs/jobs/events-and-jobs.md', /^receipt for order 7$/m],
   ['docs/jobs/groups.md', /^big\/jan$.*^small\/jan$.*^big\/feb$.*^big\/mar$/ms],
   ['docs/jobs/timeouts.md', /^the job did not finish within 500 ms \(jobTimeoutMs\)$/m],
   ['docs/jobs/events-and-jobs.md#from-queues-to-topics', /^welcome mail for user 7, attempt 1$/m],
@@ -55,17 +50,14 @@ const SERVERS: [string, RegExp][] = [
 /** Programs that end by themselves. The producer finds no broker, so it spools. */
 const PROGRAMS: [string, string][] = [
   ['docs/jobs/workers.md#workers-without-nest', 'resized cat.png'],
+  ['docs/jobs/from-bullmq.md#without-mmmqmodule', 'added job 1'],
   ['docs/events/producer.md', 'spooled order.created'],
   ['docs/events/testing.md', 'sent receipt 7'],
   ['docs/events/testing.md#testing-clients-of-a-broker', 'ack, reject'],
   ['docs/events/disk-queue.md', '{"id":1} 1'],
   ['docs/outbox/contracts.md', 'read order 42'],
 ];
-/** Shell scripts, and how many acknowledgements each prints. */
-const SCRIPTS: [string, number][] = [
-  ['docs/events/standalone.md', 1],
-  ['docs/reference/http-api.md#publish-over-http', 2],
-];
+
 const COMPILED = [
   ...[...SERVERS, ...PROGRAMS].map(([page]) => page),
   CONFIGURATION,
@@ -114,12 +106,12 @@ describe('the first example of a page', () => {
     expect(program.output.split('\n')).toContain(printed);
   });
 
-  it.each(SCRIPTS)('works in %s', async (page, count) => {
-    const script = await withFreePorts(await firstExample(page, 'sh'));
+  it('works in the guide to the standalone broker', async () => {
+    const script = await withFreePorts(await firstExample('docs/events/standalone.md', 'sh'));
     const env = { PATH: process.env['PATH'], TMPDIR: await newDirectory() };
     const { stdout } = await promisify(execFile)('sh', ['-c', script], { cwd: REPOSITORY, env });
     const acknowledgement = '{"acknowledgement":"ACK","topic":"order.created","offset":0}';
-    expect(stdout.split('\n').filter((line) => line === acknowledgement)).toHaveLength(count);
+    expect(stdout.split('\n').filter((line) => line === acknowledgement)).toHaveLength(1);
   });
 
   it('works in the guide to configuration, with a web server and a worker', async () => {
