@@ -39,7 +39,8 @@ interface Connection {
 
 /** The writes that have succeeded in a scope. */
 export interface FinishedWrites {
-  add(id: string): void;
+  /** @param hasReceipt whether the write has left a value in the transaction, which must still be there */
+  add(id: string, hasReceipt: boolean): void;
   /** Whether one ran inside a savepoint that was opened after its call began, and was rolled back with that. */
   isAnyUndone(transaction: StagingTransaction): Promise<boolean>;
 }

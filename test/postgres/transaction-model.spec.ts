@@ -252,8 +252,6 @@ describe.each(Object.keys(TRANSACTION_LIBRARIES))('concurrent requests through %
     await untilDelivered(app, { timeoutMs: 60_000 });
     // Some libraries send the savepoint only after the write.
     if (error !== undefined) expect(String(error)).toContain('has undone an event');
-    // The manual names both limits: these two lose the event without an error.
-    const isUnnoticed = ['Prisma', 'an adapter that returns nothing'].includes(name);
-    expect(received).toEqual(error === undefined && !isUnnoticed ? ['released', 'declined'] : ['released']);
+    expect(received).toEqual(error === undefined ? ['released', 'declined'] : ['released']);
   });
 });

@@ -13,6 +13,7 @@ export const SqlState = {
   NOT_PREPARED: '26000',
   NO_SCHEMA: '3F000',
   NO_PERMISSION: '42501',
+  UNDEFINED_OBJECT: '42704',
   NO_FUNCTION: '42883',
   NO_TABLE: '42P01',
 } as const;

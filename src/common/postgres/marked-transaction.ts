@@ -18,13 +18,24 @@ const SET_MARK = `SELECT 1 AS n FROM ${callAt(1)},
   pg_catalog.generate_series(1, CASE pg_catalog.current_setting('transaction_isolation')
     WHEN 'serializable' THEN ${SERIALIZABLE_MARK_ROWS} ELSE ${MARK_ROWS} END)`;
 const HAS_MARK = `pg_catalog.strpos(${MARKS}, id) > 0`;
-const REMOVE_MARK = `pg_catalog.set_config(setting, pg_catalog.replace(${MARKS}, id, ''), true) IS NOT NULL`;
+const replaceMark = (text: string): string =>
+  `pg_catalog.set_config(setting, pg_catalog.replace(${MARKS}, id, ${text}), true) IS NOT NULL`;
+const REMOVE_MARK = replaceMark("''");
+/** Shows that a call has written. It must not contain the mark. */
+const RECEIPT = 'pg_catalog.reverse(id)';
+const HAS_RECEIPT = `pg_catalog.strpos(${MARKS}, ${RECEIPT}) > 0`;
 /** Plain SQL cannot raise an error, but a read of an unknown setting fails with the setting's name. */
 const FAIL = `pg_catalog.current_setting('${CALL_OUTLIVED}') IS NULL`;
 /** The first character of a call's id follows. */
 const SETTING_PREFIX = 'mmmq.calls_';
-const ANY_MARK = `SELECT 1 AS n FROM pg_catalog.unnest(pg_catalog.string_to_array($1::pg_catalog.text, ' ')) AS id,
-  pg_catalog.concat('${SETTING_PREFIX}', pg_catalog.left(id, 1)) AS setting WHERE ${HAS_MARK} LIMIT 1`;
+const callsAt = (parameter: number): string =>
+  `pg_catalog.unnest(pg_catalog.string_to_array($${parameter}::pg_catalog.text, ' ')) AS id,
+  pg_catalog.concat('${SETTING_PREFIX}', pg_catalog.left(id, 1)) AS setting`;
+const WRITE_UNDONE = 'mmmq: a rollback to a savepoint has undone a write';
+/** It fails, because not all adapters return rows. The transaction has to roll back anyway. */
+const FAIL_IF_UNDONE = `SELECT pg_catalog.current_setting('${WRITE_UNDONE}') AS n
+  WHERE EXISTS (SELECT FROM ${callsAt(1)} WHERE ${HAS_MARK})
+    OR EXISTS (SELECT FROM ${callsAt(2)} WHERE NOT ${HAS_RECEIPT})`;
 
 type StatementOf = (isMarked: string) => string;
 
@@ -44,13 +55,15 @@ export class MarkedTransaction {
   readonly #marking: Promise<unknown>;
   readonly #scope = scopeContext()?.scope;
   #keepsMark = false;
+  /** Whether a savepoint was opened while the mark was on its way, so that the mark may be inside it. */
+  #isOvertaken = false;
 
   constructor(transaction: OutboxTransaction) {
     const id = randomUUID();
     this.#transaction = transaction;
     // A session never forgets a setting's name, so calls share sixteen. That keeps each list of marks short.
     this.#mark = [`${SETTING_PREFIX}${id[0]}`, id];
-    this.#marking = new Promise((resolve) => resolve(transaction.query(SET_MARK, this.#mark)));
+    this.#marking = this.#setMark();
     // The call may fail before it writes.
     this.#marking.catch(() => undefined);
   }
@@ -83,7 +96,7 @@ export class MarkedTransaction {
     // the adapter hides the number of rows.
     if (markRows !== MARK_ROWS && markRows !== SERIALIZABLE_MARK_ROWS) {
       await this.#send(statementOf, values, FAIL);
-      return;
+      return this.#noteWrite();
     }
     const expected = await server?.last();
     if ((await this.#send(statementOf, values, 'false', expected)) !== 0) return this.#noteWrite();
@@ -94,6 +107,14 @@ export class MarkedTransaction {
       return this.#noteWrite();
     await this.#assertMarked();
     throw new OtherServerError();
+  }
+
+  async #setMark(): Promise<unknown> {
+    const depthOf = (): number => this.#transaction.nestingDepth?.() ?? 0;
+    const depth = depthOf();
+    const result = await this.#transaction.query(SET_MARK, this.#mark);
+    this.#isOvertaken = depthOf() > depth;
+    return result;
   }
 
   /**
@@ -111,8 +132,9 @@ export class MarkedTransaction {
     // Some adapters need the parameters in the order of the text.
     const serverColumn = server === undefined ? '' : `, $${all.length}::pg_catalog.text AS server`;
     const isOnServer = server === undefined ? '' : `AND ${THIS_SERVER} = server`;
+    const useMark = this.#isOvertaken ? replaceMark(RECEIPT) : REMOVE_MARK;
     const isMarked = `(SELECT CASE WHEN ${HAS_MARK} ${isOnServer}
-      THEN ${this.#keepsMark ? 'true' : REMOVE_MARK}
+      THEN ${this.#keepsMark ? 'true' : useMark}
       ELSE ${otherwise} END FROM ${callAt(values.length + 1, serverColumn)})`;
     return rowCountOf(await this.#transaction.query(statementOf(isMarked), all));
   }
@@ -120,7 +142,7 @@ export class MarkedTransaction {
   #noteWrite(): void {
     if (this.#keepsMark || this.#scope?.isOpen !== true) return;
     this.#scope.finishedWrites ??= new RemovedMarks();
-    this.#scope.finishedWrites.add(this.#mark[1]);
+    this.#scope.finishedWrites.add(this.#mark[1], this.#isOvertaken);
   }
 
   async #assertMarked(): Promise<void> {
@@ -129,22 +151,30 @@ export class MarkedTransaction {
   }
 }
 
-/** A rollback to a savepoint between a call's mark and its write undoes the write, and so brings the mark back. */
+/**
+ * A rollback to a savepoint between a call's mark and its write undoes the write, and so brings the mark back. If the
+ * savepoint has overtaken the mark too, the rollback removes the call's receipt.
+ */
 class RemovedMarks implements FinishedWrites {
   readonly #ids: string[] = [];
+  readonly #idsWithReceipt: string[] = [];
 
-  add(id: string): void {
-    this.#ids.push(id);
+  add(id: string, hasReceipt: boolean): void {
+    if (hasReceipt) this.#idsWithReceipt.push(id);
+    else this.#ids.push(id);
   }
 
   async isAnyUndone(transaction: OutboxTransaction): Promise<boolean> {
     if (transaction.isOpen?.() === false) return false;
     try {
-      return rowCountOf(await transaction.query(ANY_MARK, [this.#ids.join(' ')])) === 1;
+      await transaction.query(FAIL_IF_UNDONE, [this.#ids.join(' '), this.#idsWithReceipt.join(' ')]);
+      return false;
     } catch (error) {
+      const { sqlState } = serverErrorOf(error);
+      if (sqlState === SqlState.UNDEFINED_OBJECT) return true;
       // The application has ended its transaction, or has handled the failure that aborted it.
       if (missingTransaction(error) !== undefined) return false;
-      if (serverErrorOf(error).sqlState === SqlState.FAILED_TRANSACTION) return false;
+      if (sqlState === SqlState.FAILED_TRANSACTION) return false;
       throw error;
     }
   }

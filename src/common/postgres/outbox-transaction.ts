@@ -24,6 +24,8 @@ export interface OutboxTransaction {
   query(text: string, values: readonly AppendValue[]): Promise<unknown>;
   /** @internal False for a library's ordinary client, and after the end if the handle shows that. True is a guess. */
   isOpen?(): boolean;
+  /** @internal Grows as a nested transaction begins. For a library whose savepoint can overtake earlier statements. */
+  nestingDepth?(): number;
 }
 
 /**
@@ -178,6 +180,7 @@ function prismaClientTransaction(transaction: PrismaTransaction): OutboxTransact
       return run(text, values);
     },
     isOpen: () => !hasMethod(transaction, '$connect'),
+    nestingDepth: () => scope?.scopeState?.stack?.length ?? 0,
   };
 }
 
