@@ -45,7 +45,7 @@ export function batch(subjects: readonly Subject[]): Benchmark {
             ),
         },
         subjects,
-        shouldBeat: ['Redis Streams', 'NATS JetStream', 'RabbitMQ', 'PostgreSQL', 'pg-boss', 'BullMQ'],
+        shouldBeat: ['Redis Streams', 'NATS JetStream', 'RabbitMQ', 'PostgreSQL', 'pg-boss 10', 'BullMQ'],
       });
       await broker.stop();
       return results;

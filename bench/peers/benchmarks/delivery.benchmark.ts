@@ -24,7 +24,7 @@ const DISPATCHERS: Readonly<Record<string, DispatcherSettings>> = {
   [`mmmq, batches of ${BATCH_SIZE}`]: { batch: { 'max-messages': BATCH_SIZE } },
   [ONE_BY_ONE]: {},
 };
-const PEERS: readonly PeerName[] = ['NATS JetStream', 'RabbitMQ', 'BullMQ', 'pg-boss'];
+const PEERS: readonly PeerName[] = ['NATS JetStream', 'RabbitMQ', 'BullMQ', 'pg-boss 10'];
 
 export function delivery(subjects: readonly Subject[]): Benchmark {
   return {

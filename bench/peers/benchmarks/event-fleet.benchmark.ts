@@ -20,7 +20,7 @@ const FULL_SPEED = { count: 64, pauseMs: 0 };
 const DIRECTORY = 'mmmq, shared directory';
 const REDIS = 'BullMQ on Redis, appendfsync always';
 const POSTGRES = 'mmmq, PostgreSQL';
-const BOSS = 'pg-boss';
+const BOSS = 'pg-boss 10';
 /** The commit delay to which the target on PostgreSQL applies. */
 const TARGET_COMMIT_MS = 3;
 
@@ -88,7 +88,7 @@ async function onPostgres(
   const server = subjects.find(({ peer }) => peer === 'PostgreSQL')?.endpoint;
   const setups = Object.entries<(url: string) => JobSystem>({
     [POSTGRES]: (url) => ({ kind: 'events', url, topicCount: TOPIC_COUNT }),
-    [BOSS]: (url) => ({ kind: 'pg-boss', url }),
+    [BOSS]: (url) => ({ kind: 'pg-boss-10', url }),
   }).flatMap(([name, systemAt]) => {
     if (server === undefined) return [];
     const setup: Setup = (measure) =>

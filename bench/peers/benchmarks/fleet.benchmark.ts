@@ -36,16 +36,18 @@ const COLUMNS = {
   p99: 'p99Ms',
   'p99.9': 'p999Ms',
   max: 'maxMs',
+  'add to start p50 ms': 'startP50Ms',
   'CPU µs/job': 'cpuMicros',
   'steps/job': 'stepsPerJob',
   'WAL B/job': 'walBytes',
 } satisfies Columns;
 const PROXY_COLUMNS: Columns = { 'round trip ms, idle': 'idleRoundTripMs', 'under load': 'loadedRoundTripMs' };
-const BASELINES = ['redis', 'redis-fsync', 'bullmq-postgres', 'pg-boss'] as const;
-/** The systems that take turns. The processes of all eight would need too much memory and too many connections. */
+const BOSSES = ['pg-boss-12', 'pg-boss-10'] as const;
+const BASELINES = ['redis', 'redis-fsync', 'bullmq-postgres', ...BOSSES] as const;
+/** The systems that take turns. The processes of all nine would need too much memory and too many connections. */
 const ALTERNATING: readonly (readonly SystemName[])[] = [
   ['dir', 'url', 'redis-fsync'],
-  ['postgres', 'pg-boss'],
+  ['postgres', ...BOSSES],
   ['redis'],
   ['bullmq-postgres'],
   ['graphile-worker'],
@@ -144,7 +146,8 @@ function storesOf(
     redis: onRedis(serverOf('BullMQ', 'defaults')),
     'redis-fsync': onRedis(serverOf('BullMQ', 'synced')),
     'bullmq-postgres': onPostgres((url) => ({ kind: 'postgresql', url })),
-    'pg-boss': onPostgres((url) => ({ kind: 'pg-boss', url })),
+    'pg-boss-12': onPostgres((url) => ({ kind: 'pg-boss-12', url })),
+    'pg-boss-10': onPostgres((url) => ({ kind: 'pg-boss-10', url })),
     'graphile-worker': onPostgres((url) => ({ kind: 'graphile-worker', url })),
   };
 }
@@ -188,17 +191,16 @@ function targetsOf(title: string, workerCount: number, options: FleetOptions, ro
     measured: ratio(rounds, ours, peer, COLUMNS[column]),
     rule,
   });
+  const bossTargets = (column: keyof typeof COLUMNS, rule: Target['rule']): Target[] =>
+    BOSSES.map((boss) => target('postgres', boss, column, rule));
   if (conditions.syncMs !== undefined)
     return workerCount === 6 && !options.hasBlockedWorker
       ? [target('dir', 'redis-fsync', 'jobs/s', { atLeast: 1 })]
       : [];
   if (options.commitMs !== undefined || options.isInTransaction) {
     if (workerCount !== 12 || options.commitMs !== 3 || options.hasBlockedWorker) return [];
-    if (options.isInTransaction) return [target('postgres', 'pg-boss', 'jobs/s', { atLeast: 1 })];
-    return [
-      target('postgres', 'pg-boss', 'jobs/s', { atLeast: 1.25 }),
-      target('postgres', 'pg-boss', 'add p50 ms', { atMost: 1 }),
-    ];
+    if (options.isInTransaction) return bossTargets('jobs/s', { atLeast: 1 });
+    return [...bossTargets('jobs/s', { atLeast: 1.25 }), ...bossTargets('add p50 ms', { atMost: 1 })];
   }
   if (workerCount === 12 && !options.hasBlockedWorker)
     return [target('postgres', 'bullmq-postgres', 'jobs/s', { atLeast: 3 })];
@@ -208,6 +210,6 @@ function targetsOf(title: string, workerCount: number, options: FleetOptions, ro
     : [
         target('dir', 'redis-fsync', 'jobs/s', { atLeast: 1.2 }),
         target('url', 'redis-fsync', 'jobs/s', { atLeast: 0.9 }),
-        target('postgres', 'pg-boss', 'jobs/s', { atLeast: 1.25 }),
+        ...bossTargets('jobs/s', { atLeast: 1.25 }),
       ];
 }

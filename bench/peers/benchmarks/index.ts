@@ -67,8 +67,8 @@ export const DEFAULT_BENCHMARKS: readonly string[] = Object.keys(BENCHMARKS).fil
 
 /** The benchmarks that need only some peers. The others get every installed one. */
 export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
-  'postgres-publish': ['pg-boss'],
-  'postgres-delivery': ['pg-boss'],
+  'postgres-publish': ['pg-boss 10'],
+  'postgres-delivery': ['pg-boss 10'],
   concurrent: ['BullMQ'],
   jobs: ['BullMQ', 'PostgreSQL'],
   'job-lifecycle': ['BullMQ'],

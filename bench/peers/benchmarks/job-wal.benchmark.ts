@@ -21,7 +21,7 @@ export function jobWal(subjects: readonly Subject[]): Benchmark {
       const rounds = await interleaved(bench.scale.rounds, 'job-wal', {
         [SYSTEMS.postgres]: on((url) => ({ kind: 'mmmq', options: { postgres: { url } } })),
         [SYSTEMS['bullmq-postgres']]: on((url) => ({ kind: 'postgresql', url })),
-        [SYSTEMS['pg-boss']]: on((url) => ({ kind: 'pg-boss', url })),
+        [SYSTEMS['pg-boss-10']]: on((url) => ({ kind: 'pg-boss-10', url })),
       });
       return {
         tables: [{ columns: ['one job at a time', 'WAL bytes/job'], rows: Object.entries(rounds) }],

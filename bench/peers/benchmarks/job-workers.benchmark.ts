@@ -24,7 +24,7 @@ const TAKEOVER = 'takeover';
 const ON_POSTGRESQL: Readonly<Record<string, readonly [system: (url: string) => JobSystem, ratio?: number]>> = {
   [POSTGRES]: [(url) => ({ kind: 'mmmq', options: { postgres: { url } } })],
   'BullMQ on PostgreSQL': [(url) => ({ kind: 'postgresql', url }), 3],
-  'pg-boss': [(url) => ({ kind: 'pg-boss', url }), 1],
+  'pg-boss 10': [(url) => ({ kind: 'pg-boss-10', url }), 1],
   'graphile-worker': [(url) => ({ kind: 'graphile-worker', url }), 1],
 };
 const PROCESS_COUNTS = [1, 3];

@@ -22,7 +22,7 @@ interface Setup {
 export function postgresPublish(subjects: readonly Subject[], commitMs: number | undefined): Benchmark {
   return {
     name: 'postgres-publish',
-    description: 'the PostgreSQL engine takes twice as many concurrent publishes as pg-boss on the same server',
+    description: 'the PostgreSQL engine takes twice as many concurrent publishes as pg-boss 10 on the same server',
     measure: (bench) =>
       besidePgBoss(
         bench,
@@ -44,7 +44,8 @@ export function postgresDelivery(subjects: readonly Subject[], commitMs: number 
   const batches = { batch: { 'max-messages': delivery.WORK.batchSize } };
   return {
     name: 'postgres-delivery',
-    description: 'from publish to committed ACK, the PostgreSQL engine is twice as fast as pg-boss on the same server',
+    description:
+      'from publish to committed ACK, the PostgreSQL engine is twice as fast as pg-boss 10 on the same server',
     measure: (bench) =>
       besidePgBoss(bench, subjects, commitMs, delivery.TITLE, delivery.WORK, {
         'batches, 1 node': { nodes: 1, client: 'broker', dispatcher: batches },
@@ -62,10 +63,10 @@ async function besidePgBoss(
   work: Work,
   setups: Readonly<Record<string, Setup>>,
 ): Promise<Results> {
-  const boss = all.find(({ peer }) => peer === 'pg-boss');
+  const boss = all.find(({ peer }) => peer === 'pg-boss 10');
   const rule = { atLeast: TARGET_RATIO };
   if (boss === undefined)
-    return { tables: [], targets: [{ label: 'per second / pg-boss', measured: undefined, rule }] };
+    return { tables: [], targets: [{ label: 'per second / pg-boss 10', measured: undefined, rule }] };
   const ours = Object.entries(setups).map(
     ([name, setup]) => [name, () => measureNodes(bench, boss.endpoint, setup, work)] as const,
   );

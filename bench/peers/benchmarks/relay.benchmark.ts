@@ -17,7 +17,7 @@ const WRITERS = 8;
 
 /** Compares the outbox and pg-boss on one PostgreSQL: storing work in a business transaction, and processing it. */
 export function relay(subjects: readonly Subject[]): Benchmark {
-  const port = subjects.find(({ peer }) => peer === 'pg-boss')?.endpoint.port;
+  const port = subjects.find(({ peer }) => peer === 'pg-boss 10')?.endpoint.port;
   return {
     name: 'relay',
     description:
@@ -45,19 +45,19 @@ async function claims({ rounds, outbox: { events, scopes } }: Scale, server: str
       SHAPES.flatMap(({ name, workers, size }) => [
         [`mmmq, ${name}`, async () => runRelay({ url: await stored(), count: events, workers, fanIn: size })],
         [
-          `pg-boss, ${name}`,
+          `pg-boss 10, ${name}`,
           async () => runBoss({ url: await newDatabase(server), count: events, workers, batchSize: size }),
         ],
       ]),
     ) as Record<string, () => Promise<OutboxFigures>>,
   );
   return {
-    columns: [`${events} stored`, 'per second', 'claim p50 ms', 'claim p99 ms', 'CPU µs/op', 'mmmq / pg-boss'],
+    columns: [`${events} stored`, 'per second', 'claim p50 ms', 'claim p99 ms', 'CPU µs/op', 'mmmq / pg-boss 10'],
     rows: SHAPES.flatMap(({ name }) => {
-      const [ours, theirs] = [results[`mmmq, ${name}`] ?? [], results[`pg-boss, ${name}`] ?? []];
+      const [ours, theirs] = [results[`mmmq, ${name}`] ?? [], results[`pg-boss 10, ${name}`] ?? []];
       return [
         [`mmmq, ${name}`, ...cells(ours), ratioOf(ours, theirs, ({ perSecond }) => perSecond)],
-        [`pg-boss, ${name}`, ...cells(theirs), undefined],
+        [`pg-boss 10, ${name}`, ...cells(theirs), undefined],
       ];
     }),
   };
@@ -67,7 +67,7 @@ async function appends(scale: Scale, server: string): Promise<Table> {
   const outbox = await newOutbox(server);
   const results = await interleaved(scale.rounds, 'relay, append', {
     'with an event': () => runAppends({ ...scale, url: outbox, writers: WRITERS, hasEvent: true }),
-    'with a pg-boss job': () => runBossAppends({ ...scale, url: outbox, writers: WRITERS }),
+    'with a pg-boss 10 job': () => runBossAppends({ ...scale, url: outbox, writers: WRITERS }),
     bare: () => runAppends({ ...scale, url: outbox, writers: WRITERS, hasEvent: false }),
   });
   return {

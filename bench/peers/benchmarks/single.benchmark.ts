@@ -39,7 +39,7 @@ export function single(subjects: readonly Subject[]): Benchmark {
           'mmmq via undici': () => measureLoad(bench, endpointOf(broker), WORK),
         },
         subjects,
-        shouldBeat: ['NATS JetStream', 'RabbitMQ', 'PostgreSQL', 'pg-boss', 'BullMQ'],
+        shouldBeat: ['NATS JetStream', 'RabbitMQ', 'PostgreSQL', 'pg-boss 10', 'BullMQ'],
       });
       await broker.stop();
       return results;

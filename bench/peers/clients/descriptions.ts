@@ -44,8 +44,9 @@ const DESCRIPTIONS: Readonly<Record<string, Description>> = {
       'one confirm channel; batch: concurrent publishes; delivery: one consumer, prefetch 1,000, one ack for up to 100',
   },
   PostgreSQL: { libraries: ['pg'], settings: `${POOL}, prepared insert; batch: one insert of many rows` },
-  'pg-boss': {
-    libraries: ['pg-boss', 'pg'],
+  'pg-boss 12': { libraries: ['pg-boss-12', 'pg'], settings: `${POOL}; only in fleet: its own work, in batches` },
+  'pg-boss 10': {
+    libraries: ['pg-boss-10', 'pg'],
     settings: `${POOL}; batch: insert; delivery: two loops of fetch 100, complete 100`,
   },
   BullMQ: {
@@ -61,7 +62,8 @@ const DESCRIPTIONS: Readonly<Record<string, Description>> = {
 /** How each peer is used, with the versions of the client libraries. */
 export function clientTable(): Table {
   const versions = { ...versionsIn(ROOT_MANIFEST, 'devDependencies'), ...versionsIn(MANIFEST, 'dependencies') };
-  const withVersion = (library: string): string => `${library} ${versions[library]}`;
+  // The version of an alias has the form npm:pg-boss@10.4.2.
+  const withVersion = (library: string): string => `${library} ${versions[library]?.split('@').at(-1)}`;
   return {
     columns: ['client', 'library', 'usage'],
     rows: Object.entries(DESCRIPTIONS).map(([name, { libraries, settings }]) => [

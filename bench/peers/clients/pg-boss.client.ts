@@ -1,5 +1,5 @@
 import type { Pool } from 'pg';
-import PgBoss from 'pg-boss';
+import PgBoss from 'pg-boss-10';
 import type { Client, Committed, ConnectTo } from '../generator/client.js';
 import { numberedObject, TOPIC, type NumberedMessage } from '../generator/numbered-message.js';
 import { poolOf } from './postgresql-pool.js';

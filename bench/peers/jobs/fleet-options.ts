@@ -1,4 +1,5 @@
 import { positiveInteger, type OwnOptions } from '../../harness/command-line.js';
+import type { Missing } from '../servers/subject.js';
 
 /** The label of each system in the tables, keyed by its name on the command line. */
 export const SYSTEMS = {
@@ -8,7 +9,8 @@ export const SYSTEMS = {
   redis: 'Redis in memory',
   'redis-fsync': 'Redis, appendfsync always',
   'bullmq-postgres': 'BullMQ on PostgreSQL',
-  'pg-boss': 'pg-boss',
+  'pg-boss-12': 'pg-boss 12',
+  'pg-boss-10': 'pg-boss 10',
   'graphile-worker': 'graphile-worker',
 } as const;
 
@@ -29,11 +31,25 @@ export interface FleetOptions {
 }
 
 const NAMES = Object.keys(SYSTEMS) as SystemName[];
-const ON_POSTGRES: readonly SystemName[] = ['postgres', 'bullmq-postgres', 'pg-boss', 'graphile-worker'];
-const WITH_TRANSACTIONS: readonly SystemName[] = ['postgres', 'pg-boss'];
+const ON_POSTGRES: readonly SystemName[] = [
+  'postgres',
+  'bullmq-postgres',
+  'pg-boss-12',
+  'pg-boss-10',
+  'graphile-worker',
+];
+const WITH_TRANSACTIONS: readonly SystemName[] = ['postgres', 'pg-boss-12', 'pg-boss-10'];
 /** The limit of PostgreSQL's `commit_delay`. */
 const MAX_COMMIT_MS = 100;
 const WORKER_COUNTS = [2, 6, 12];
+/** From the `engines` of its package. */
+const BOSS_12_NODE = '22.12';
+
+/** Set if this Node is too old for pg-boss 12. Running it alone on another Node would distort the comparison. */
+export const MISSING_BOSS_12: Missing | undefined =
+  process.versions.node.localeCompare(BOSS_12_NODE, 'en', { numeric: true }) < 0
+    ? { name: SYSTEMS['pg-boss-12'], needs: `Node ${BOSS_12_NODE} or later, but this is ${process.versions.node}` }
+    : undefined;
 
 export const FLEET_OPTIONS: OwnOptions<FleetOptions> = {
   benchmark: 'fleet',
@@ -53,7 +69,7 @@ export const FLEET_OPTIONS: OwnOptions<FleetOptions> = {
     '--round-trip <ms>  delay each round trip to the server; leaves out dir, which has no server',
     '--blocked-worker   one worker blocks its event loop for 2 s of each round; on dir, it is the owner',
     '--commit-ms <ms>   delay each commit of PostgreSQL; leaves out the systems that do not use it',
-    `--in-transaction   add each job in a transaction of the application; only ${WITH_TRANSACTIONS.join(' and ')}`,
+    `--in-transaction   add each job in a transaction of the application; only ${WITH_TRANSACTIONS.join(', ')}`,
     '--bare-queue       remove each completed job, and have no delayed jobs',
   ],
 
@@ -64,6 +80,8 @@ export const FLEET_OPTIONS: OwnOptions<FleetOptions> = {
     const roundTripMs = typeof roundTrip === 'string' ? positiveInteger('round-trip', roundTrip) : undefined;
     const whyNot = (name: SystemName): string | undefined => {
       if (!NAMES.includes(name)) return `unknown system ${name}`;
+      if (name === 'pg-boss-12' && MISSING_BOSS_12 !== undefined)
+        return `the system ${name} needs ${MISSING_BOSS_12.needs}`;
       if (roundTripMs !== undefined && name === 'dir')
         return '--round-trip does not apply to the system dir, which has no server';
       if (commitMs !== undefined && !ON_POSTGRES.includes(name))

@@ -1,4 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
+import type { SendOptions } from 'pg-boss-12';
 import { MAX_CONNECTIONS } from '../clients/max-connections.js';
 import { type JobStore, loadMmmq, useStore } from './job-store.js';
 import type { Library, Work } from './library.port.js';
@@ -8,6 +9,8 @@ import { KEPT_JOBS } from './postgres-process.js';
 const NAME = 'bench';
 /** 250 bytes as JSON. */
 export const DATA = { text: 'x'.repeat(239) };
+const BOSS_OPTIONS = { max: MAX_CONNECTIONS, supervise: false, schedule: false };
+const BOSS_MIN_POLLING_SECONDS = 0.5;
 const BOSS_IDLE_MS = 5;
 const BOSS_RESTING_MS = 100;
 const DAY_SECONDS = 86_400;
@@ -19,8 +22,10 @@ export function openLibrary(system: JobSystem, keepsJobs: boolean = false): Prom
   switch (system.kind) {
     case 'events':
       return import('./shared-events.js').then(({ sharedEvents }) => sharedEvents(system, DATA));
-    case 'pg-boss':
-      return pgBoss(system.url);
+    case 'pg-boss-12':
+      return pgBoss12(system.url);
+    case 'pg-boss-10':
+      return pgBoss10(system.url);
     case 'graphile-worker':
       return graphileWorker(system.url);
     default:
@@ -63,10 +68,38 @@ async function bullMq(store: JobStore, keepsJobs: boolean): Promise<Library> {
   };
 }
 
+/** Uses pg-boss's own `work`, tuned for throughput. bench/README.md gives the reason for each option. */
+async function pgBoss12(url: string): Promise<Library> {
+  const { PgBoss } = await import('pg-boss-12');
+  const boss = new PgBoss({ ...BOSS_OPTIONS, connectionString: url, openTelemetry: { enabled: false } });
+  await boss.on('error', exitWith).start();
+  await boss.createQueue(NAME);
+  return {
+    ...bossAdds((options) => boss.send(NAME, DATA, options)),
+    addBulk: (groups) =>
+      boss.insert(
+        NAME,
+        groups.map(() => ({ data: DATA })),
+      ),
+    work({ concurrency, processor, onCompleted }) {
+      const options = {
+        batchSize: concurrency,
+        burstWhenBatchFull: true,
+        pollingIntervalSeconds: BOSS_MIN_POLLING_SECONDS,
+      };
+      return boss.work(NAME, options, async (jobs) => {
+        await Promise.all(jobs.map(({ id }) => processor(id))).catch(exitWith);
+        // pg-boss has no event for a completion. It stores this one before its next fetch, so the rate is the same.
+        jobs.forEach(onCompleted);
+      });
+    },
+  };
+}
+
 /** Fetches and completes a batch per statement, without the polling delay of pg-boss's own `work`. */
-async function pgBoss(url: string): Promise<Library> {
-  const { default: PgBoss } = await import('pg-boss');
-  const boss = new PgBoss({ connectionString: url, max: MAX_CONNECTIONS, supervise: false, schedule: false });
+async function pgBoss10(url: string): Promise<Library> {
+  const { default: PgBoss } = await import('pg-boss-10');
+  const boss = new PgBoss({ ...BOSS_OPTIONS, connectionString: url });
   await boss.on('error', exitWith).start();
   await boss.createQueue(NAME);
   let isResting = false;
@@ -84,13 +117,21 @@ async function pgBoss(url: string): Promise<Library> {
     }
   };
   return {
-    add: async () => String(await boss.send(NAME, DATA)),
-    addIn: async (client) =>
-      String(await boss.send(NAME, DATA, { db: { executeSql: (text, values) => client.query(text, values) } })),
+    ...bossAdds((options) => boss.send(NAME, DATA, options)),
     addBulk: (groups) => boss.insert(groups.map(() => ({ name: NAME, data: DATA }))),
     work: async (work) => void fetchAll(work).catch(exitWith),
-    addDelayed: () => boss.send(NAME, DATA, { startAfter: DAY_SECONDS }),
     setResting: (value) => void (isResting = value),
+  };
+}
+
+/** The single adds, which are the same in both versions of pg-boss. */
+function bossAdds(
+  send: (options: Pick<SendOptions, 'db' | 'startAfter'>) => Promise<string | null>,
+): Pick<Library, 'add' | 'addIn' | 'addDelayed'> {
+  return {
+    add: async () => String(await send({})),
+    addIn: async (client) => String(await send({ db: { executeSql: (text, values) => client.query(text, values) } })),
+    addDelayed: () => send({ startAfter: DAY_SECONDS }),
   };
 }
 

@@ -1,5 +1,5 @@
 import type { Pool } from 'pg';
-import PgBoss from 'pg-boss';
+import PgBoss from 'pg-boss-10';
 
 export const QUEUE = 'bench';
 

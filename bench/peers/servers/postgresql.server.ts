@@ -60,7 +60,7 @@ export async function startPostgreSql(bench: Workbench): Promise<Started> {
   return {
     subjects: [
       { ...common, peer: 'PostgreSQL', endpoint: { client: 'postgresql', port, pid, isSynced: true } },
-      { ...common, peer: 'pg-boss', endpoint: { client: 'pg-boss', port, pid, isSynced: true } },
+      { ...common, peer: 'pg-boss 10', endpoint: { client: 'pg-boss', port, pid, isSynced: true } },
     ],
     missing: [],
   };

@@ -12,7 +12,7 @@ const SERVERS: Readonly<Record<string, (bench: Workbench) => Promise<Started>>> 
   'Redis Streams, BullMQ': startRedis,
   'NATS JetStream': startNats,
   RabbitMQ: startRabbitMq,
-  'PostgreSQL, pg-boss': startPostgreSql,
+  'PostgreSQL, pg-boss 10': startPostgreSql,
   Kafka: startKafka,
 };
 

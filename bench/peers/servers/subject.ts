@@ -6,7 +6,7 @@ export const PEERS = [
   'NATS JetStream',
   'RabbitMQ',
   'PostgreSQL',
-  'pg-boss',
+  'pg-boss 10',
   'BullMQ',
   'Kafka',
 ] as const;
