@@ -24,6 +24,12 @@ const DEFAULT_DIR = join(import.meta.dirname, '../../../data');
 /** A JVM needs a longer warm-up than the other benchmarks use. */
 const PEERS_FULL: Scale = { ...FULL, warmUpMs: 2_000 };
 
+function withFleetTimes(scale: Scale, { fleetRounds, fleetWarmUpSeconds }: PeerOptions): Scale {
+  const rounds = fleetRounds ?? scale.fleet.rounds;
+  const warmUpMs = fleetWarmUpSeconds === undefined ? scale.fleet.warmUpMs : fleetWarmUpSeconds * 1_000;
+  return { ...scale, fleet: { ...scale.fleet, rounds, warmUpMs } };
+}
+
 function settingsTable(subjects: readonly Subject[]): Table {
   const rows = subjects.map((subject) => [nameOf(subject), subject.version, subject.settings]);
   return { columns: ['peer', 'server', 'settings'], rows };
@@ -43,7 +49,7 @@ async function main(): Promise<void> {
     PEER_OPTIONS,
     DEFAULT_BENCHMARKS,
   );
-  const scale = isTiny ? TINY : PEERS_FULL;
+  const scale = withFleetTimes(isTiny ? TINY : PEERS_FULL, own);
   setConditions(conditions);
   const machine = machineWith(dir);
   const warnings = warningsAbout(machine);

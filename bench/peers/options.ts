@@ -11,8 +11,12 @@ export interface PeerOptions {
   readonly soakSeconds: number | undefined;
   readonly outboxSoakSeconds: number | undefined;
   readonly engineCommitMs: number | undefined;
+  readonly fleetRounds: number | undefined;
+  readonly fleetWarmUpSeconds: number | undefined;
   readonly fleet: FleetOptions;
 }
+
+const FLEETS = ['fleet', 'event-fleet'];
 
 export const PEER_OPTIONS: { readonly [Key in keyof PeerOptions]: OwnOptions<PeerOptions[Key]> } = {
   baseline: {
@@ -34,5 +38,7 @@ export const PEER_OPTIONS: { readonly [Key in keyof PeerOptions]: OwnOptions<Pee
     'commit-ms',
     'delay of each commit in event-fleet, postgres-publish and postgres-delivery, in milliseconds',
   ),
+  fleetRounds: integerOption(FLEETS, 'rounds', 'rounds of each system in fleet and event-fleet (default: 6)'),
+  fleetWarmUpSeconds: integerOption(FLEETS, 'warm-up-seconds', 'warm-up of each of those systems (default: 60)'),
   fleet: FLEET_OPTIONS,
 };
