@@ -7,8 +7,9 @@ import { type Client, Pool } from 'pg';
 import { Registry } from 'prom-client';
 import { ConsumerModule, MessageListener, Reject, RetryLater } from '../../src/consumer/index.js';
 import { ContractCatalogue, ContractsModule, EventEncoder } from '../../src/contracts/index.js';
-import { MIGRATION_NAMES } from '../../src/inbox/inbox.database.js';
+import { InboxDatabase, MIGRATION_NAMES } from '../../src/inbox/inbox.database.js';
 import { InboxHealthIndicator, InboxModule, type InboxOptions, pgTransactions } from '../../src/inbox/index.js';
+import { purge } from '../../src/inbox/purge.js';
 import { LocalModule } from '../../src/local/index.js';
 import { migrateOutbox, Outbox, OutboxModule, pgTransaction } from '../../src/outbox/index.js';
 import { Producer } from '../../src/producer/index.js';
@@ -28,6 +29,7 @@ import {
   deadLetter,
   deliver,
   type Handler,
+  grantsOfGuide,
   inboxApplication,
   listenerOf,
   ordersIn,
@@ -382,9 +384,10 @@ describe('startup', () => {
     await library.close();
     library = pgLibrary(role.url);
     await expect(start(plain())).rejects.toThrow('grant the role USAGE on the schema');
-    await client.query(`GRANT USAGE ON SCHEMA mmmq_inbox TO ${role.name};
-      GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA mmmq_inbox, public TO ${role.name}`);
+    await client.query(`${grantsOfGuide(role.name).always} GRANT ALL ON shop_order TO ${role.name}`);
     expect(await deliver(await start(plain()), { id: 'a' })).toEqual(ACK);
+    const database = new InboxDatabase(library.transactions, 'mmmq_inbox');
+    expect(await purge(database, 'shop', Date.now() + DAY_MS, new AbortController().signal)).toBe(1);
   });
 
   it('goes on without the database, which leaves readiness down and messages waiting', async () => {

@@ -18,7 +18,7 @@ import { PostgresServer } from '../support/postgres-server.js';
 import { mmmq } from '../support/recording-terminal.js';
 import { ScriptedCommand } from '../support/scripted-shell.js';
 import { until } from '../support/until.js';
-import { inboxApplication, listenerOf, ordersIn, shopDatabase } from './support/inbox-application.js';
+import { grantsOfGuide, inboxApplication, listenerOf, ordersIn, shopDatabase } from './support/inbox-application.js';
 import { type Library, pgLibrary } from './support/libraries.js';
 
 /* The Kafka lane runs the same commands against real topics. This spec covers races and interruptions. */
@@ -34,7 +34,11 @@ const apps: INestApplicationContext[] = [];
 beforeAll(async () => {
   server = await PostgresServer.start();
   ({ url, client } = await shopDatabase(server));
-  library = pgLibrary(url);
+  // The application has only the grants of the guide, and the commands run as the owner.
+  const role = await server.createRole(url);
+  const { always, forKafka } = grantsOfGuide(role.name);
+  await client.query(`${always} ${forKafka} GRANT ALL ON shop_order TO ${role.name}`);
+  library = pgLibrary(role.url);
 });
 afterAll(async () => {
   await library.close();
@@ -218,7 +222,10 @@ describe('a replay', () => {
       SELECT 'shop', 0, 'system', n, '', 1, NULL, NULL, '', NULL, now() - interval '1 day'
       FROM generate_series(1, 4500) AS n`);
       const request = { subscription: 'shop', isDryRun: false, ratePerSecond: 1, operator: 'on-call', reason: 'fixed' };
-      await store.create({ ...request, selection: { source: 'DEAD_LETTERS' } });
+      const owner = pgLibrary(url);
+      await new ReplayStore(new InboxDatabase(owner.transactions, 'mmmq_inbox'))
+        .create({ ...request, selection: { source: 'DEAD_LETTERS' } })
+        .finally(() => owner.close());
       const frozen = (await store.take(['shop'])) as Replay;
       expect([await store.take(['shop']), await purged()]).toEqual([undefined, 0]);
 

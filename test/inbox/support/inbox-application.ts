@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { type INestApplicationContext, Injectable, type ModuleMetadata, type Type } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { Client } from 'pg';
@@ -57,3 +58,11 @@ export async function deliver(app: INestApplicationContext, message: object, top
 export const ACK = { status: 200, acknowledgement: 'ACK' };
 export const resent = (reason: unknown): object => ({ status: 200, acknowledgement: 'NACK', reason });
 export const deadLetter = (reason: unknown): object => ({ ...resent(reason), retry: false });
+
+/** The statements with which the guide gives a role access to the inbox. */
+export function grantsOfGuide(role: string): { always: string; forKafka: string } {
+  const guide = readFileSync(new URL('../../../docs/events/inbox.md', import.meta.url), 'utf8');
+  const [, sql] = /```sql\n(GRANT.*?)```/s.exec(guide);
+  const [always, forKafka] = sql.replaceAll('TO app', `TO ${role}`).split(/^--.*/m);
+  return { always, forKafka };
+}
