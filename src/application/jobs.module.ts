@@ -2,6 +2,7 @@ import { type DynamicModule, type FactoryProvider, Inject, Logger, Module } from
 import { ModulesContainer } from '@nestjs/core';
 import type { Job } from 'bullmq';
 import { BrokerQueues } from '../broker/job-queues/index.js';
+import { unhandledLogOf } from '../broker/management/index.js';
 import { STORES_JOBS } from '../broker/storage/index.js';
 import type { MmmqConnection, MmmqConnectionOptions } from '../bullmq/index.js';
 import { Layer, Lifecycle } from '../common/lifecycle/index.js';
@@ -14,6 +15,7 @@ import { ErrorReporter } from './error-reporter.js';
 import { JobShutdown } from './job-shutdown.js';
 import type { JobFailure } from './mmmq.options.js';
 import { MMMQ_SETTINGS, type MmmqSettings } from './mmmq.settings.js';
+import { UnhandledJobs } from './unhandled-jobs.js';
 import { inside, inUserSpelling } from './user-spelling.js';
 
 /** The token that `BullModule.forRoot` provides. As a string, it needs no import of `@nestjs/bullmq`. */
@@ -65,8 +67,9 @@ function bullDefaultsOf({ jobs = {} }: MmmqSettings, given: MmmqConnection): obj
  * @param settings the module that exports {@link MMMQ_SETTINGS} and the {@link ErrorReporter}
  */
 export function jobsOn(settings: DynamicModule): DynamicModule {
-  const providers = [connection, bullDefaults, { provide: STORES_JOBS, useValue: true }];
-  return distinctModule({ module: MmmqJobsModule, global: true, imports: [settings], providers, exports: providers });
+  const exported = [connection, bullDefaults, { provide: STORES_JOBS, useValue: true }];
+  const providers = [...exported, ...unhandledLogOf(UnhandledJobs)];
+  return distinctModule({ module: MmmqJobsModule, global: true, imports: [settings], providers, exports: exported });
 }
 
 async function connectionOf(

@@ -10,6 +10,7 @@ import {
 import { ModuleRef, ModulesContainer } from '@nestjs/core';
 import { brokerOn } from '../broker/broker.module.js';
 import { DispatcherDirectory, DispatcherGroup, NodeReports } from '../broker/dispatcher/index.js';
+import { unhandledLogOf } from '../broker/management/index.js';
 import { publishPathOf, PublishService } from '../broker/publish/index.js';
 import { BROKER_SETTINGS } from '../broker/settings/index.js';
 import { IS_GUEST, LOCK_WAIT_MS, SHARES_DIRECTORY } from '../broker/storage/index.js';
@@ -28,6 +29,7 @@ import { LocalConsumerClient } from './local.consumer-client.js';
 import { LOCAL_SETTINGS, type LocalOptions, type LocalSettings, localSettings } from './local.options.js';
 import { producerCaller } from './producer-caller.js';
 import { warnOfSplitEvents } from './split-events.warning.js';
+import { UnhandledMessages } from './unhandled-messages.js';
 import { UnheardTopics } from './unheard-topics.js';
 
 /** Options of the publish routes. */
@@ -213,7 +215,7 @@ export function localOf(
       }),
       consumer,
     ],
-    providers: [client, dispatchers, broadcasts, listening],
+    providers: [client, dispatchers, broadcasts, listening, ...unhandledLogOf(UnhandledMessages)],
   };
 }
 

@@ -5,8 +5,9 @@ import type { ConsumerEndpoint } from '../consumer/index.js';
 import { TopicPattern } from '../core/index.js';
 import type { MessageEvent, ProducerObserver } from '../producer/index.js';
 
-/** Limits the memory and the log lines of an application that generates its topic names. */
+/** These limit the memory and the log lines of an application that generates its topic names. */
 const MAX_TOPICS = 1000;
+const MAX_WARNINGS = 10;
 /** The patterns of a node's broadcast listeners, which no dispatcher has. */
 const SECTION = 'broadcasts';
 
@@ -14,17 +15,14 @@ const SECTION = 'broadcasts';
 export class UnheardTopics implements ProducerObserver {
   private readonly logger = new SafeLogger(new Logger('LocalModule'));
   private readonly checked = new Set<string>();
+  private warnings = 0;
 
   constructor(
     private readonly directory: DispatcherDirectory,
     private readonly reports: NodeReports,
     private readonly endpoint: () => ConsumerEndpoint,
   ) {
-    reports.add(SECTION, () => this.broadcastPatterns);
-  }
-
-  private get broadcastPatterns(): readonly string[] {
-    return this.endpoint().broadcastListeners.flatMap(({ patterns }) => patterns);
+    reports.add(SECTION, () => ownBroadcastPatterns(endpoint()));
   }
 
   acknowledged({ topic }: Pick<MessageEvent, 'topic'>): void {
@@ -35,10 +33,11 @@ export class UnheardTopics implements ProducerObserver {
       ...this.directory.all.flatMap(({ settings }) => settings.patterns),
       // With `listen: false` they are not declared, and the first worker may not have started yet.
       ...[...this.endpoint().patternsByName().values()].flat(),
-      ...this.broadcastPatterns,
-      ...this.reports.others<readonly string[]>(SECTION).flatMap(({ section = [] }) => section),
+      ...broadcastPatternsOf(this.endpoint(), this.reports),
     ];
     if (patterns.some((pattern) => TopicPattern.of(pattern).matches(topic))) return;
+    this.warnings += 1;
+    if (this.warnings > MAX_WARNINGS) return;
     const [nearest] = patterns
       .map((pattern) => ({ pattern, edits: editsBetween(pattern, topic) }))
       .sort((a, b) => a.edits - b.edits);
@@ -49,6 +48,16 @@ export class UnheardTopics implements ProducerObserver {
   delayed(event: MessageEvent): void {
     this.acknowledged(event);
   }
+}
+
+/** The patterns of the broadcast listeners of all live nodes. */
+export function broadcastPatternsOf(endpoint: ConsumerEndpoint, reports: NodeReports): readonly string[] {
+  const others = reports.others<readonly string[]>(SECTION).flatMap(({ section = [] }) => section);
+  return [...ownBroadcastPatterns(endpoint), ...others];
+}
+
+function ownBroadcastPatterns({ broadcastListeners }: ConsumerEndpoint): readonly string[] {
+  return broadcastListeners.flatMap(({ patterns }) => patterns);
 }
 
 /** The Levenshtein distance, where `*` in the pattern matches any text and `?` any character. */

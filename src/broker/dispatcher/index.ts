@@ -62,4 +62,4 @@ export {
 } from './subscription.js';
 export { batchVerdictsOf, PLAIN_ACK, verdictOf, type Verdict, type Verdicts, withLateError } from './verdict.js';
 export type { ParsedBody } from './sender.js';
-export { describesDeferral, describesNack, failureIn, termsOf } from './terms.js';
+export { describesDeferral, describesNack, failureIn, termsOf, OF_LISTENERS } from './terms.js';

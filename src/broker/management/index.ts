@@ -5,6 +5,8 @@ export { TASKS_ROLE, TasksService } from './tasks/index.js';
 export { MANAGEMENT_SERVICES } from './management.providers.js';
 export { NodesService } from './overview/nodes.service.js';
 export { counted, OverviewService } from './overview/overview.service.js';
+export { findingsOf, type QueueFindings, RESTART_MS } from './overview/queue-problems.js';
+export { ALL_QUEUES, shownNameOf, storedNameOf } from './queue-names.js';
 export {
   fromDigits,
   integer,
@@ -20,3 +22,4 @@ export {
 export { RetentionService } from './retention/retention.service.js';
 export { TopicsService } from './topics/topics.service.js';
 export { Role } from './role.js';
+export { storeFlagsOf, type Unhandled, unhandledLogOf, type UnhandledSource } from './unhandled-log.js';

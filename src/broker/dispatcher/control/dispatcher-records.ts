@@ -20,6 +20,7 @@ const KINDS: ReadonlySet<string> = new Set(['dispatcher', 'pause', 'move', 'move
 export const TASK_NODE_PREFIX = 'job-node/';
 
 const FORGOTTEN_KEY = 'forgotten/checkpoints';
+const DISMISSED_KEY = 'forgotten/messages';
 
 interface DefinitionRecord {
   readonly definition: DispatcherDefinition;
@@ -63,6 +64,7 @@ type Offsets = ReadonlyMap<string, number>;
  * | `retry/<name>` | Each put ends the backoffs on every node. |
  * | `forget/<name>` | Everything about the dispatcher must be deleted. This record goes last. |
  * | `forgotten/checkpoints` | Put on shared logs before any checkpoint is forgotten. See {@link Directives.pass}. |
+ * | `forgotten/messages` | Where topics ended when their last listener was forgotten. Only a warning depends on it. |
  *
  * Other nodes write them too. A method that throws CONFLICT has lost a race: check the request again and repeat it.
  */
@@ -281,6 +283,17 @@ export class DispatcherRecords {
 
   async noteForgetting(): Promise<void> {
     await this.store.put(FORGOTTEN_KEY, true);
+  }
+
+  /** By topic: the offset below which an operator has given the messages up. */
+  get dismissedOffsets(): Offsets {
+    return new Map(this.store.get(DISMISSED_KEY)?.value as [string, number][] | undefined);
+  }
+
+  /** Adds to {@link dismissedOffsets}. The oldest topics are dropped if they do not fit one record. */
+  async dismiss(offsets: Offsets): Promise<void> {
+    const all = new Map([...this.dismissedOffsets, ...offsets]);
+    await this.store.put(DISMISSED_KEY, [...all].slice(-MAX_TOPICS_PER_PART), { isOptional: true });
   }
 
   async finishForget(name: string): Promise<void> {

@@ -43,7 +43,7 @@ import { accessOf, HIDDEN, type DispatcherSettings } from '../../settings/index.
 import { TopicQueueService, type TopicQueue } from '../../topic-queue/index.js';
 import { checkTimeUnit } from '../request-checks.js';
 import { TrimLock } from '../retention/trim-lock.js';
-import { stoppedTopicProblem } from '../stopped-patterns.js';
+import { dismissMessages, stoppedTopicProblem } from '../stopped-patterns.js';
 import { assertValidName, settingsOf } from './dispatcher-request.js';
 import { DispatcherViews } from './dispatcher-views.js';
 
@@ -144,6 +144,9 @@ export class DispatchersService implements OnModuleDestroy {
       const checkpoints = await this.engine.checkpoints();
       if (!this.records.hasAny(name) && !checkpoints.some(({ dispatcher }) => dispatcher === name))
         throw new OperationError(404, `there is no dispatcher ${name}, and no checkpoint with that name`);
+      const known = this.supervisor.directory.known(name);
+      const forgotten = this.topicQueues.topicQueues().filter(({ topic }) => known?.matches(topic));
+      await dismissMessages(this.supervisor, name, forgotten);
       return await this.records.requestForget(name);
     });
   }
@@ -172,6 +175,8 @@ export class DispatchersService implements OnModuleDestroy {
       const topics = (await this.engine.checkpoints())
         .flatMap((checkpoint) => (checkpoint.dispatcher === name ? [checkpoint.topic] : []))
         .filter(isOnlyItsTopic);
+      const forgotten = this.topicQueues.topicQueues().filter(({ topic }) => isOnlyItsTopic(topic));
+      await dismissMessages(this.supervisor, name, forgotten);
       // The pattern goes last, so that the request can be repeated after a failure.
       await this.supervisor.removeCheckpoints(name, topics);
       await this.records.undeclare(name, pattern);

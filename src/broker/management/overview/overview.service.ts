@@ -49,12 +49,12 @@ export class OverviewService implements OnApplicationBootstrap {
 
   /** @param otherProblems passed in, because the schedules and the job queues depend on this folder */
   async get(otherProblems: readonly OverviewProblem[] = []): Promise<Overview> {
-    const [views, storageProblems, freeBytes, nodes, allNodes, rejections, journals] = await Promise.all([
+    const [views, storageProblems, freeBytes, nodes, unresponsive, rejections, journals] = await Promise.all([
       this.dispatchers.all(),
       this.topicQueues.problems(),
       this.engine.freeBytes(),
       this.reports.nodes<readonly EngineProblem[]>(DELAY_PROBLEMS),
-      this.reports.isShared ? this.engine.nodes() : [],
+      this.unresponsiveNodes(),
       stagingOf(this.engine)?.rejections(),
       journalUsages(this.engine),
       this.deadLetters.findVoids(),
@@ -66,12 +66,6 @@ export class OverviewService implements OnApplicationBootstrap {
     const dispatchers = views
       .map((view) => ({ ...view, deadLettersOpen: open.get(view.name) ?? 0 }))
       .sort((a, b) => b.oldestAgeMs - a.oldestAgeMs);
-    const unresponsive = allNodes.filter(({ isUnresponsive }) => isUnresponsive);
-    // Their listeners have not gone, and the advice to forget them would lose messages.
-    const hungClaims = unresponsive.flatMap(({ claims }) => claims);
-    const absent = views.filter(
-      (view) => isAbandoned(view) && !hungClaims.some(({ dispatcher }) => dispatcher === view.name),
-    );
     const problems: OverviewProblem[] = [
       ...storageProblems.map(({ topic, reason }): OverviewProblem => {
         const subject = topic === undefined ? 'The broker' : `Topic ${topic}`;
@@ -83,8 +77,7 @@ export class OverviewService implements OnApplicationBootstrap {
       ...(rejections === undefined ? [] : [{ kind: 'storage', severity: 'error', message: rejections } as const]),
       ...diskProblems(disk, totals.bytes, journals),
       ...unresponsive.map(unresponsiveProblem),
-      ...(await Promise.all(absent.map((view) => this.absentProblem(view)))),
-      ...dispatchers.flatMap((view) => stoppedPatternProblems(view, hungClaims)),
+      ...(await this.absentProblems(views, unresponsive)),
       ...dispatchers.flatMap(dispatcherProblems),
       ...dispatchers.flatMap(conflictProblems),
       ...this.retention.conflicts.all.map((each): OverviewProblem => ({
@@ -109,6 +102,30 @@ export class OverviewService implements OnApplicationBootstrap {
       journals,
       dispatchers,
     };
+  }
+
+  /** The problems of {@link get} whose messages wait for a listener that no live node has. */
+  async absentListeners(): Promise<OverviewProblem[]> {
+    return this.absentProblems(await this.dispatchers.all(), await this.unresponsiveNodes());
+  }
+
+  private async unresponsiveNodes(): Promise<EngineNode[]> {
+    return this.reports.isShared ? (await this.engine.nodes()).filter(({ isUnresponsive }) => isUnresponsive) : [];
+  }
+
+  private async absentProblems(
+    views: readonly DispatcherView[],
+    unresponsive: readonly EngineNode[],
+  ): Promise<OverviewProblem[]> {
+    // Their listeners have not gone, and the advice to forget them would lose messages.
+    const hungClaims = unresponsive.flatMap(({ claims }) => claims);
+    const absent = views.filter(
+      (view) => isAbandoned(view) && !hungClaims.some(({ dispatcher }) => dispatcher === view.name),
+    );
+    return [
+      ...(await Promise.all(absent.map((view) => this.absentProblem(view)))),
+      ...views.flatMap((view) => stoppedPatternProblems(view, hungClaims)),
+    ];
   }
 
   /** Only a warning if it is paused, because its messages would wait anyway. */

@@ -14,6 +14,7 @@ import { DispatcherSupervisor } from '../../dispatcher/index.js';
 import { type TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import { HoldersService } from '../retention/holders.service.js';
 import { RetentionService } from '../retention/retention.service.js';
+import { dismissMessages } from '../stopped-patterns.js';
 import { existingTopic } from './existing-topic.js';
 import type { SearchSignal } from './message-matcher.js';
 import { messageAt, searchMessages } from './message-search.js';
@@ -60,6 +61,7 @@ export class TopicsService {
       throw new OperationError(404, `topic ${topic} has no checkpoint of ${JSON.stringify(dispatcher)}`, 'dispatcher');
     if (position.isDefined)
       throw new OperationError(409, `dispatcher ${dispatcher} still delivers topic ${topic}`, 'dispatcher');
+    await dismissMessages(this.supervisor, dispatcher, [existingTopic(this.topicQueues, topic)]);
     await this.supervisor.forgetCheckpoints(dispatcher, topic);
     if (this.retention.heldByUnused.get(topic)?.name === dispatcher) this.retention.heldByUnused.delete(topic);
   }

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { errorMessage } from '../../../core/index.js';
 import { BrokerQueues } from '../../job-queues/index.js';
+import { ALL_QUEUES, findingsOf, type QueueFindings, RESTART_MS } from '../../management/index.js';
 import { JobsElsewhere } from './jobs-elsewhere.js';
-import { findingsOf, type QueueFindings, RESTART_MS } from './queue-problems.js';
-import { ALL_QUEUES, QueuesService } from './queues.service.js';
+import { QueuesService } from './queues.service.js';
 
 /** Every open console asks every two seconds. A result is reused for this multiple of the time that it took. */
 const REST_PER_WORK = 20;

@@ -22,8 +22,8 @@ import {
 import { parseJson } from '../../../common/json/index.js';
 import { OperationError } from '../../../core/index.js';
 import type { JobVersion, SearchCursor, Skipped } from '../../../queues/model/index.js';
-import { invalid } from '../../management/index.js';
-import { errorGroupOf, jobSummaryOf, shownNameOf } from './queue-views.js';
+import { invalid, shownNameOf } from '../../management/index.js';
+import { errorGroupOf, jobSummaryOf } from './queue-views.js';
 import { type OpenQueue, QueuesService, rangeOf } from './queues.service.js';
 
 /** A request ends after this many steps in the store, or after this time, and returns a cursor. */

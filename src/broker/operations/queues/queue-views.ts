@@ -10,18 +10,7 @@ import {
   type QueueView,
 } from '../../../admin-api/index.js';
 import type { FoundJob, GroupLimits, GroupView, QueueSummary } from '../../../queues/model/index.js';
-
-const DEFAULT_PREFIX = 'bull:';
-
-/** The name in the store. BullMQ allows no colon in a queue's name, so a name with one has its prefix. */
-export function storedNameOf(name: string): string {
-  return name.includes(':') ? name : DEFAULT_PREFIX + name;
-}
-
-export function shownNameOf(stored: string): string {
-  const rest = stored.slice(DEFAULT_PREFIX.length);
-  return storedNameOf(rest) === stored ? rest : stored;
-}
+import { shownNameOf } from '../../management/index.js';
 
 function activityOf([added, completed, failed]: QueueSummary['totals']): QueueActivity {
   return { added: Math.round(added), completed: Math.round(completed), failed: Math.round(failed) };

@@ -22,12 +22,9 @@ import {
 import { OperationError } from '../../../core/index.js';
 import type { QueueAccess, QueueCall, QueueSummary } from '../../../queues/model/index.js';
 import { AuthError } from '../../auth/index.js';
-import { invalid } from '../../management/index.js';
+import { ALL_QUEUES, invalid, storedNameOf } from '../../management/index.js';
 import { holdUntilSent, BrokerQueues } from '../../job-queues/index.js';
-import { groupLimitsOf, groupViewOf, queueViewOf, storedNameOf, sumOf } from './queue-views.js';
-
-/** Asks for the summaries of all queues. */
-export const ALL_QUEUES = '';
+import { groupLimitsOf, groupViewOf, queueViewOf, sumOf } from './queue-views.js';
 
 export interface OpenQueue {
   readonly call: QueueCall;

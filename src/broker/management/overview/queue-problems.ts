@@ -1,13 +1,13 @@
 import type { OverviewProblem, QueueAttention } from '../../../admin-api/index.js';
 import type { QueueDiagnosis, QueueLimits, StoreDiagnosis } from '../../../queues/model/index.js';
-import { counted } from '../../management/index.js';
-import { shownNameOf } from './queue-views.js';
+import { shownNameOf } from '../queue-names.js';
+import { counted } from './overview.service.js';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 /** A failure of last night is still news in the morning. */
 const RECENT_MS = 24 * HOUR_MS;
-/** A deploy may leave a queue without workers for so long. */
+/** A deploy may leave a queue without workers, or a topic without listeners, for so long. */
 export const RESTART_MS = MINUTE_MS;
 /** The share of a limit from which a store is near it. */
 const NEAR = 0.8;
