@@ -3,6 +3,7 @@ import { MemoryCluster } from '../../../test/support/memory-cluster.js';
 import { MemoryEngine } from '../../../test/support/memory-engine.js';
 import { ack, nack } from '../../../test/support/test-consumer.js';
 import { until } from '../../../test/support/until.js';
+import { SafeLogger } from '../../common/telemetry/index.js';
 import { ErrorCode, GuestEngine, MmmqError } from '../../core/index.js';
 import { NodeReports } from '../dispatcher/control/index.js';
 
@@ -97,6 +98,17 @@ describe('a guest', () => {
     expect((await app.get('dispatchers')).items).toMatchObject([{ name: 'billing' }]);
     expect((await app.get('schedules')).items).toEqual([]);
     expect((await app.get('topics/order.a')).retention ?? undefined).toBeUndefined();
+  });
+
+  it('does not report a failure of retention, which it never applies', async () => {
+    const [first, second] = cluster.engines;
+    const broker = { retention: { ...DELETES_ALL.retention, checkIntervalMs: 1000 } };
+    await cluster.start(first, { broker });
+    await cluster.start(guestOn(second), { billing: null, broker });
+    const logged = jest.spyOn(SafeLogger.prototype, 'error');
+    const refresh = jest.spyOn(second, 'refresh').mockRejectedValue(new MmmqError(ErrorCode.IO, 'no response'));
+    await until(() => refresh.mock.calls.length >= 2);
+    expect(logged.mock.calls).toEqual([]);
   });
 
   it('pauses a stopped dispatcher before its application starts', async () => {

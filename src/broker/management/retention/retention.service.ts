@@ -257,7 +257,8 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     try {
       await this.sweep(() => !this.reports.isJoining && (leadership?.isHeld() === true || this.replacesOlderLeader));
     } catch (error) {
-      this.logger.error(`cannot apply the retention policies: ${errorMessage(error)}`);
+      // A guest applies no policy. It sweeps only to say what holds a topic back.
+      if (!this.reports.isGuest) this.logger.error(`cannot apply the retention policies: ${errorMessage(error)}`);
     }
     return Math.min(this.policies.checkIntervalMs, this.reports.isJoining ? JOINING_INTERVAL_MS : Infinity);
   }
