@@ -5,6 +5,7 @@ import { Client } from 'pg';
 import { DelayService } from '../../src/broker/delay/index.js';
 import { OverviewService } from '../../src/broker/management/index.js';
 import { pgTransaction } from '../../src/common/postgres/index.js';
+import { SafeLogger } from '../../src/common/telemetry/index.js';
 import { type Engine, ENGINE, MmmqError } from '../../src/core/index.js';
 import {
   type BrokerOptions,
@@ -119,6 +120,21 @@ describe("a publish in the application's transaction", () => {
     await commit(publisher, { topic: 't', content: 1 }, { topic: 't', content: 2 });
     await untilDrained();
     expect(await contents()).toEqual([1, 2]);
+  });
+
+  it('continues without a warning if another node has taken one of its rows', async () => {
+    const { app, publisher } = await start();
+    const log = await app.get<Engine>(ENGINE).create('t');
+    const append = log.append.bind(log);
+    jest.spyOn(log, 'append').mockImplementationOnce(async (...call) => {
+      await sql(url, `DELETE FROM ${schema}.staged WHERE id = (SELECT min(id) FROM ${schema}.staged)`);
+      return append(...call);
+    });
+    const warn = jest.spyOn(SafeLogger.prototype, 'warn');
+    stops.push(async () => warn.mockRestore());
+    await commit(publisher, { topic: 't', content: 1 }, { topic: 't', content: 2 });
+    await untilDrained();
+    expect([await contents(), warn.mock.calls]).toEqual([[2], []]);
   });
 
   it('keeps its order if one of its appends fails', async () => {

@@ -35,6 +35,8 @@ const IDLE_MS = 60_000;
 const PASS_WAIT_MS = 100;
 /** Busy queues hold their messages in memory. No further rows are read while they have as many as this many passes. */
 const MAX_BUSY_PASSES = 4;
+/** The error of the SQL function `append`. It is harmless: any node publishes rows ahead of its direct publishes. */
+const ROW_IS_GONE = 'another node has already published a staged message';
 
 const NEXT_ROWS = firstPageOf(`rejection IS NULL AND ${QUEUE} <> ALL ($1) AND id >= $2`);
 
@@ -268,7 +270,9 @@ export class PostgresStaging implements Staging {
     // Only a pass reads rows, and it waits for this.
     for (const [queue] of ended) this.busy.delete(queue);
     const done: StagedRow[] = [];
-    for (const [queue, { rows, outcomes = [] }] of ended)
+    for (const [queue, { rows, outcomes = [] }] of ended) {
+      // The rows after such a failure fail too. The next pass reads those that are left.
+      const isOvertaken = outcomes.some(hasLostRow);
       for (const [index, outcome] of outcomes.entries()) {
         const row = rows[index] as StagedRow;
         if (outcome.status === 'fulfilled') {
@@ -276,12 +280,13 @@ export class PostgresStaging implements Staging {
           this.retryAtMs.delete(queue);
         } else if ((outcome.reason as Partial<MmmqError>).code === ErrorCode.REFUSED) {
           await this.reject(row, outcome.reason);
-        } else {
+        } else if (!isOvertaken) {
           if (!this.retryAtMs.has(queue))
             this.context.logger.warn(`committed messages for ${queue} must wait: ${errorMessage(outcome.reason)}`);
           this.retryAtMs.set(queue, performance.now() + RETRY_MS);
         }
       }
+    }
     for (const { assertCurrent } of done) assertCurrent();
     const rowIds = textArray(done.map(({ rowId }) => rowId));
     await this.context.database.query('DELETE FROM staged WHERE id = ANY ($1)', [rowIds]);
@@ -300,6 +305,10 @@ export class PostgresStaging implements Staging {
         `it is row ${rowId} of ${database.options.schema}.staged`,
     );
   }
+}
+
+function hasLostRow(outcome: PromiseSettledResult<unknown>): boolean {
+  return outcome.status === 'rejected' && errorMessage(outcome.reason).includes(ROW_IS_GONE);
 }
 
 /** Other errors stay unchanged, because the application may retry on a serialization failure or a deadlock. */
