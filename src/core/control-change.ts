@@ -4,6 +4,9 @@ import { InvalidValueError } from './mmmq.error.js';
 
 const KEY = /^[^@/][^/]*\/./s;
 
+/** An entry with this key asks a control log to drop all former values. The log deletes the entry when it has. */
+export const CONTROL_ERASURE_KEY = 'erasure/requested';
+
 export function isControlKey(key: string): boolean {
   return KEY.test(key);
 }

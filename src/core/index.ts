@@ -26,7 +26,7 @@ export {
 export { dispatcherNameProblem, OPEN_INDEX_NAME } from './dispatcher-name.js';
 export { CallHeader, type CallReport, timeoutMessage } from './call-report.js';
 export { assertCheckpoint, fencedError } from './checkpoint.js';
-export { controlChangeOf, isControlKey } from './control-change.js';
+export { CONTROL_ERASURE_KEY, controlChangeOf, isControlKey } from './control-change.js';
 export type { ControlEntry, ControlStore, PutOptions } from './control-store.port.js';
 export {
   CHECKPOINT_STATE_MAX_BYTES,

@@ -211,8 +211,8 @@ describe('mmmq erase', () => {
     for (const [args, message] of [
       [[join(dir, 'absent')], 'does not exist'],
       [[dir], 'is not a broker data directory'],
-      [[], 'either a data directory or --url'],
-      [[dir, '--url', 'http://127.0.0.1:1'], 'either a data directory or --url'],
+      [[], 'one of a data directory, --database and --url'],
+      [[dir, '--url', 'http://127.0.0.1:1'], 'one of a data directory, --database and --url'],
       [['--url', 'nonsense'], 'must be an http or https URL'],
     ] as const)
       expect(await mmmq(['erase', ...args])).toMatchObject({ code: 2, notes: expect.stringContaining(message) });

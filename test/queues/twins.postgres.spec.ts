@@ -60,7 +60,7 @@ async function positionsOf(caller: Caller): Promise<Map<string, unknown>> {
 
 describe('the rules on rows that are read on demand, and their twins in SQL', () => {
   it('are tried with every operation', () => {
-    // An erasure concerns the files of a directory, not the rows. A diagnosis includes the store's memory.
+    // Each store runs an erasure itself, in steps. A diagnosis includes the store's memory.
     const names = Object.keys(OPERATIONS).filter((name) => name !== 'eraseRemoved' && name !== 'diagnose');
     expect(Object.keys(new RandomCalls(1, false).arguments).toSorted()).toEqual(names.toSorted());
   });

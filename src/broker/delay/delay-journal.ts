@@ -16,13 +16,19 @@ export interface DelayedEntry extends Pending {
 /** The journal on `@delay`. */
 export class DelayJournal extends Journal<DelayState> {
   /** @param onChange gets the earliest time at which the newly applied records need a release */
-  constructor(log: TopicLog, clock: Clock, logger: LoggerService, onChange: (dueAt: number) => void) {
+  constructor(
+    log: TopicLog,
+    clock: Clock,
+    logger: LoggerService,
+    onChange: (dueAt: number) => void,
+    isGuest: boolean = false,
+  ) {
     const onLost = (topic: string, count: number): void =>
       logger.error(`${count} delayed messages of topic ${topic} are lost: their records in @delay are corrupt`);
     super(log, {
       logger,
       corruptionEffect: 'a delayed message may be lost, repeated or delivered although it was cancelled',
-      newState: (startOffset) => new DelayState(startOffset, clock, onLost),
+      newState: (startOffset) => new DelayState(startOffset, clock, onLost, isGuest),
       onChange: (state, isRebuilt) => {
         state.clock.onSynced();
         const dueAt = state.takeNewDueAt();

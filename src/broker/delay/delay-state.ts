@@ -25,11 +25,15 @@ export class DelayState extends JournalState<DelayRecord> {
   #newDueAt = Infinity;
   #outdatedTo = 0;
 
-  /** @param onLost called if a compaction could not read pending messages */
+  /**
+   * @param onLost called if a compaction could not read pending messages
+   * @param isGuest a guest may run on a machine with a wrong clock, so its copies keep the stored times
+   */
   constructor(
     startOffset: number,
     clock: Clock,
     private readonly onLost: (topic: string, count: number) => void,
+    private readonly isGuest: boolean = false,
   ) {
     super(startOffset);
     this.clock = new DelayClock(clock, (byMs) => {
@@ -75,6 +79,11 @@ export class DelayState extends JournalState<DelayRecord> {
     const pending = this.index.get(topic, id, seq);
     if (pending?.offset !== offset) return [];
     const { deliverAt, from } = pending;
+    if (this.isGuest) {
+      const times = { deliverAt: record.deliverAt, writtenAt: record.writtenAt, former: record.former };
+      const stored = messageIn(payload, record, record.deliverAt);
+      return [encodeRecord({ kind: 'move', topic, id, ...times, seq, round, from, pad: '' }, stored)];
+    }
     const writtenAt = pending.isRelative ? nowMs : undefined;
     const former = mayGrow ? formerOf(record, deliverAt) : record.former;
     const message = messageIn(payload, record, deliverAt);

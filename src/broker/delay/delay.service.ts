@@ -21,7 +21,7 @@ import {
   topicProblem,
 } from '../../core/index.js';
 import { type Delay, heldMessageOf, idProblem, type Message, PublishRefusedError } from '../../message/index.js';
-import { APPEND_MAX_BYTES, JournalFollower, withinBytes } from '../journal/index.js';
+import { APPEND_MAX_BYTES, Compaction, JournalFollower, withinBytes } from '../journal/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
 import { type DelayedEntry, DelayJournal } from './delay-journal.js';
@@ -57,7 +57,7 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
       role: 'delay',
       contents: 'delayed messages',
       newJournal: (log) =>
-        new DelayJournal(log, topicQueues.clock, logger, (dueAt) => this.follower.term?.notify(dueAt)),
+        new DelayJournal(log, topicQueues.clock, logger, (dueAt) => this.follower.term?.notify(dueAt), engine.isGuest),
       newTerm: (journal, leadership) => {
         const { clock } = topicQueues;
         const { compactBytes } = settings.delay;
@@ -146,6 +146,12 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
       }));
     const pending = topic === undefined ? this.pending : journal.state.index.countOf(topic);
     return { pending, items, problems: this.problems };
+  }
+
+  /** @internal Takes the released and cancelled messages out of the log. */
+  async erase(): Promise<void> {
+    const journal = await this.follower.find();
+    if (journal !== undefined) await new Compaction(journal, { engine: this.engine, minBytes: 0 }).erase();
   }
 
   /**

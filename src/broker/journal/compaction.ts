@@ -1,6 +1,14 @@
 import { setImmediate } from 'node:timers/promises';
-import { Semaphore, type WaitSignal } from '../../common/async/index.js';
-import { type AppendOptions, type Engine, type LogEntry, READ_LIMITS } from '../../core/index.js';
+import { Semaphore, WaitEnd, type WaitSignal } from '../../common/async/index.js';
+import {
+  type AppendOptions,
+  type Engine,
+  ErrorCode,
+  isTrimmed,
+  type LogEntry,
+  MmmqError,
+  READ_LIMITS,
+} from '../../core/index.js';
 import type { Journal } from './journal.js';
 import type { Encoded, JournalRecord } from './journal-state.js';
 
@@ -14,6 +22,8 @@ const ROUND_MAX_BYTES = 256 * 1024;
 const REWRITE_STEP_BYTES = 16 * 1024;
 /** More than due messages may take, so that copies still fit when those no longer do. */
 const COPY: AppendOptions = { reserveShare: 0.875 };
+/** Segment files need two passes, and a leader's own compaction can interrupt one. */
+const ERASURE_MAX_PASSES = 6;
 
 export interface CompactionOptions {
   readonly engine: Pick<Engine, 'freeBytes'>;
@@ -78,6 +88,31 @@ export class Compaction {
       await this.#step(stop, (liveShare) => hasShrunk() || (isFutile && liveShare > 0.5));
       this.#exhaustedAtBytes = hasShrunk() ? undefined : liveBytes;
       return hasShrunk();
+    });
+  }
+
+  /**
+   * Replaces every record so far with a copy, or deletes it. Any node may do that, because to the leader it looks like
+   * a former leader. A trim spares a segment that also has copies, but ends it, so the next pass deletes that one.
+   */
+  erase(): Promise<void> {
+    const { journal } = this;
+    const { log } = journal;
+    return this.#running.run(async () => {
+      await journal.sync();
+      const end = log.nextOffset;
+      for (let pass = 0; pass < ERASURE_MAX_PASSES; pass += 1) {
+        const hasSpace = (await this.#freeBytes()) >= 4 * journal.state.copyBytes;
+        try {
+          if (hasSpace) await this.#runRound(new WaitEnd());
+          else await this.#step(new WaitEnd(), () => false);
+        } catch (error) {
+          if (!isTrimmed(error)) throw error;
+        }
+        await journal.sync();
+        if (log.firstOffset >= end) return;
+      }
+      throw new MmmqError(ErrorCode.IO, `the compaction of ${log.topic} was interrupted; try again`);
     });
   }
 

@@ -1,2 +1,3 @@
+export { LastRuns } from './last-runs.js';
 export { scheduleOfRequest } from './schedule-request.js';
 export { SchedulesService } from './schedules.service.js';

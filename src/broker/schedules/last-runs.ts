@@ -1,6 +1,6 @@
 import type { ScheduleOutcome } from '../../admin-api/index.js';
 import { Semaphore } from '../../common/async/index.js';
-import type { ControlStore } from '../../core/index.js';
+import { type ControlStore, ignoreConflict } from '../../core/index.js';
 import { keyOf } from './schedule.js';
 
 /** Followed by `<schedule>/<dispatcher>`, so that each entry has one writer at a time. */
@@ -45,6 +45,16 @@ export class LastRuns {
     for (const key of this.keys(prefixOf(schedule))) {
       this.unsaved.delete(key);
       await this.engine.control.put(key, undefined);
+    }
+  }
+
+  /** Replaces the stored errors. A failed run must stay failed, or a cron method would skip its retry. */
+  async eraseErrors(): Promise<void> {
+    const { control } = this.engine;
+    for (const { key, value, version } of control.entries(PREFIX)) {
+      const run = value as ScheduleOutcome;
+      if (run.error === undefined) continue;
+      await control.put(key, { ...run, error: 'erased' }, { ifVersion: version }).catch(ignoreConflict);
     }
   }
 

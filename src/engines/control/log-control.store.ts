@@ -2,6 +2,7 @@ import type { LoggerService } from '@nestjs/common';
 import { inBackground, Listeners } from '../../common/async/index.js';
 import {
   conflictError,
+  CONTROL_ERASURE_KEY,
   controlChangeOf,
   ErrorCode,
   errorMessage,
@@ -139,6 +140,7 @@ export class LogControlStore implements ControlStore {
       try {
         const log = (this.log ??= await this.options.logs.create(CONTROL_LOG));
         await this.append(log, puts);
+        if (puts.some(({ key }) => key === CONTROL_ERASURE_KEY)) await this.erase(log);
         if (this.isSnapshotDue) await this.compact(log);
       } catch (error) {
         // This has no effect on the puts that were stored.
@@ -202,8 +204,20 @@ export class LogControlStore implements ControlStore {
     );
   }
 
-  /** A failure loses nothing. The next try waits for the limits again, so that a full disk is not filled further. */
-  private async compact(log: TopicLog): Promise<void> {
+  /** The first trim spares the segment that has the snapshot, but ends it, so the second deletes it. */
+  private async erase(log: TopicLog): Promise<void> {
+    const request = this.get(CONTROL_ERASURE_KEY);
+    if (request === undefined) return;
+    const isErased = (await this.compact(log)) && (await this.compact(log));
+    // The put is written after this method has returned.
+    if (isErased) this.put(CONTROL_ERASURE_KEY, undefined, { ifVersion: request.version }).catch(() => undefined);
+  }
+
+  /**
+   * A failure loses nothing. The next try waits for the limits again, so that a full disk is not filled further.
+   * @returns whether it succeeded
+   */
+  private async compact(log: TopicLog): Promise<boolean> {
     this.sinceSnapshot = { records: 0, bytes: 0 };
     const snapshotFrom = log.nextOffset;
     try {
@@ -219,8 +233,10 @@ export class LogControlStore implements ControlStore {
       }
       assertStored(await log.append([...payloads, encodeRecord({ snapshotFrom })]));
       await log.trim(snapshotFrom);
+      return true;
     } catch (error) {
       this.options.logger.warn(`cannot compact ${this.options.location}; will retry later: ${errorMessage(error)}`);
+      return false;
     }
   }
 

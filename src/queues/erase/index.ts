@@ -1,1 +1,1 @@
-export { eraseRemovedJobs } from './erase-removed-jobs.js';
+export { eraseRemovedJobs, eraseRemovedJobsIn } from './erase-removed-jobs.js';

@@ -10,6 +10,7 @@ import {
   type ConnectedClient,
   continueGroupRefresh,
   endsAttempt,
+  eraseQueueEvents,
   type EventId,
   expiredJobs,
   HIGHEST_LIMITS,
@@ -193,6 +194,7 @@ export class PostgresQueues implements QueueAccess {
     if (name === 'take') return this.#take(queue, options, () => run(operation) as Promise<Taken>);
     if (name === 'recoverStalled') return recoverStalled(run, this.#database, args[0] as number);
     if (name === 'drain') return this.#drain(run, queue, args[0] as boolean);
+    if (name === 'eraseRemoved') return this.#eraseRemoved();
     if (name === 'clean') return cleanInSteps(run, args as unknown as CleanArguments);
     const result = name === 'setGroupLimits' ? setGroupLimitsInSteps(run, operation) : run(operation);
     // During an upgrade, the jobs are still in the log. Some calls can be stored for later instead of waiting.
@@ -220,6 +222,28 @@ export class PostgresQueues implements QueueAccess {
     const hasMore = await run((tx, state) => beginDrain(tx, state, withDelayed), { waitsForDrains: false });
     if (hasMore) await finishDrain((rule) => this.#stepOfDrain(queue, rule), true);
     return false;
+  }
+
+  /** A removal deletes a job's rows, so only the events still have its content. */
+  async #eraseRemoved(): Promise<true> {
+    await this.#database.identity();
+    for (const [name, lastSeq] of await this.#database.database.query('SELECT name, seq FROM job_all_heads()')) {
+      const queue = JSON.parse(name as string) as string;
+      const run = async <Result>(rule: Rule<Result>, isReading: boolean): Promise<Result> => {
+        if (this.#closing !== undefined) throw new MmmqError(ErrorCode.CLOSED, 'the job queues are closed');
+        const call: Call = {
+          queue,
+          limits: HIGHEST_LIMITS,
+          inlineBytes: isReading ? BOUNDED_INLINE_BYTES : WRITE_INLINE_BYTES,
+          waitsForIntake: true,
+          waitsForDrains: !isReading,
+          rule: (tx) => rule(tx, tx.queue(queue)),
+        };
+        return (await this.#submit(call, batcherNameOf(queue, isReading), isReading)) as Result;
+      };
+      await eraseQueueEvents(run, Number(lastSeq), Infinity);
+    }
+    return true;
   }
 
   #untilDrained(queue: string): Promise<void> {

@@ -4,10 +4,8 @@ import {
   type Change,
   type ChangeSet,
   DETAIL_TEXTS,
-  eraseFromEvents,
+  eraseQueueEvents,
   JobRow,
-  type Position,
-  readBatches,
   type Transaction,
 } from '../model/index.js';
 import { decodeMark, encodeMark, type ErasureMark } from './erasure-mark.js';
@@ -210,16 +208,12 @@ export class QueueErasure {
     let isLeft = false;
     const [names, lastSeq] = await this.#run(({ fullState }) => [[...fullState.queueNames()], fullState.seq] as const);
     for (const name of names) {
-      let after: Position | undefined;
-      // A busy queue adds events faster than these steps read them, so they stop at the events that existed at the
-      // start.
-      while ((after?.seq ?? 0) < lastSeq) {
-        const batches = await this.#run((tx) => readBatches(tx, tx.queue(name), after));
-        if (batches.length === 0) break;
-        const isLeftInBatches = await this.#run((tx) => eraseFromEvents(tx, tx.queue(name), batches, untilMs));
-        isLeft ||= isLeftInBatches;
-        after = batches.at(-1)?.note;
-      }
+      const isLeftInQueue = await eraseQueueEvents(
+        (rule) => this.#run((tx) => rule(tx, tx.queue(name))),
+        lastSeq,
+        untilMs,
+      );
+      isLeft ||= isLeftInQueue;
     }
     return isLeft;
   }

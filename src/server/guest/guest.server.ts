@@ -22,6 +22,7 @@ import { GIVEN_ENGINE } from '../../broker/storage/index.js';
 import { errorMessage, settingsError, sha256 } from '../../core/index.js';
 import type { GuestLocation } from '../../queues/connection/guest/index.js';
 import { operatorsApplication } from '../admin.server.js';
+import { EventErasure } from './event-erasure.js';
 import { type GuestListener, GuestRules } from './guest-rules.js';
 import { type GuestStores, openStores } from './guest-stores.js';
 import { LateEngine } from './late-engine.js';
@@ -32,7 +33,7 @@ const ORIGIN = 'the command line';
 export interface GuestServerOptions extends GuestListener {
   readonly location: GuestLocation;
   /** What the server is for. It fails to start if that cannot work. */
-  readonly purpose: 'console' | 'admin' | 'queues' | 'publish';
+  readonly purpose: 'console' | 'admin' | 'queues' | 'publish' | 'erase';
   /** 0 picks a free one. */
   readonly port: number;
   /** The application's `signing-secrets-key`. Only a request that stores a new secret needs it. */
@@ -41,9 +42,14 @@ export interface GuestServerOptions extends GuestListener {
   readonly note: (message: string) => void;
 }
 
-export interface GuestServer extends Pick<GuestStores, 'description' | 'readOnlyReason' | 'close'> {
+export interface GuestServer extends Pick<
+  GuestStores,
+  'description' | 'readOnlyReason' | 'hasQueues' | 'queues' | 'close'
+> {
   readonly url: string;
   readonly link: SignInLink;
+  /** Takes what is left of deleted messages out of the store. */
+  eraseEvents(withHistory: boolean): Promise<void>;
 }
 
 @Module({})
@@ -92,7 +98,11 @@ export async function serveGuest(options: GuestServerOptions): Promise<GuestServ
       engine.beginUse();
       await app.close().finally(closeStores);
     };
-    return { ...stores, url: `http://${HOST}:${(server.address() as AddressInfo).port}`, link, close };
+    const eraseEvents = async (withHistory: boolean): Promise<void> => {
+      await engine.connect();
+      if (engine.isConnected) await new EventErasure(app, engine).run({ withHistory, isDirectory: 'dir' in location });
+    };
+    return { ...stores, url: `http://${HOST}:${(server.address() as AddressInfo).port}`, link, eraseEvents, close };
   } catch (error) {
     await closeStores();
     throw error;
@@ -118,6 +128,7 @@ async function prepare(
     if (!engine.isConnected) throw lacks('topics');
     return;
   }
+  if (purpose === 'erase') rules.assertWritable();
   await rules.lookAtTopics();
   // A directory's problems end when its owner does. Those of a schema need another role or version.
   if ('dir' in location || !engine.isEmpty) return;

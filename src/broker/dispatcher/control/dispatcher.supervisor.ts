@@ -47,8 +47,8 @@ export class DispatcherSupervisor {
   readonly records: DispatcherRecords;
   readonly reports: DispatcherReports;
   readonly directory: DispatcherDirectory;
+  readonly retries: RetryJournal;
   private readonly finisher: DirectiveFinisher;
-  private readonly retries: RetryJournal;
   private readonly locks = new NameLocks();
   private readonly stopping = new WaitEnd();
   /** From the settings or from code, by lower-case name. */

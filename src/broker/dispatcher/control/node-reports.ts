@@ -1,6 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Loop, systemClock, unreferencedClock } from '../../../common/async/index.js';
-import { ENGINE, type ControlEntry, type Engine, type EngineNode, whenShared } from '../../../core/index.js';
+import {
+  ENGINE,
+  type ControlEntry,
+  type Engine,
+  type EngineNode,
+  ignoreConflict,
+  whenShared,
+} from '../../../core/index.js';
 
 const PREFIX = 'report/';
 /** The keys whose changes raise {@link NodeReports.revision}. */
@@ -149,6 +156,13 @@ export class NodeReports {
   async refresh(): Promise<void> {
     if (this.isGuest && this.isShared) await (this.firstReports ??= this.awaitFirstReports().catch(() => undefined));
     if (this.otherReports.length > 0) await this.look();
+  }
+
+  /** Deletes the reports of nodes that have gone, which a guest otherwise leaves. They can hold keys and errors. */
+  async eraseGone(): Promise<void> {
+    await this.look();
+    for (const [key, ifVersion] of this.gone)
+      await this.engine.control.put(key, undefined, { ifVersion }).catch(ignoreConflict);
   }
 
   /** An application that was alone begins to report when a guest connects. Until then, its listeners look stopped. */

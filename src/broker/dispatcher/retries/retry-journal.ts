@@ -47,7 +47,10 @@ export class RetryJournal {
   private isFailing = false;
 
   /** @param compactBytes less garbage than this is left in the log */
-  constructor(engine: RetryEngine, compactBytes: number = COMPACT_BYTES) {
+  constructor(
+    private readonly engine: RetryEngine,
+    compactBytes: number = COMPACT_BYTES,
+  ) {
     const contents = 'waiting retries';
     let term: Loop | undefined;
     this.follower = new JournalFollower({
@@ -141,6 +144,20 @@ export class RetryJournal {
       topic === undefined ? name.startsWith(`${dispatcher}/`) : name === `${dispatcher}/${topic}`;
     const names = this.follower.journal?.state.subscriptions.filter(isWanted) ?? [];
     await Promise.all(names.map((name) => this.end(name, this.offsetsOf(name))));
+  }
+
+  /** Ends the notes of messages that their topics no longer have, and takes all former notes out of the log. */
+  async erase(isDeleted: (topic: string, offset: number) => boolean): Promise<void> {
+    const journal = await this.follower.find();
+    if (journal === undefined) return;
+    await journal.sync();
+    for (const name of journal.state.subscriptions) {
+      const topic = name.slice(name.indexOf('/') + 1);
+      const deleted = this.offsetsOf(name).filter((offset) => isDeleted(topic, offset));
+      const ends: Changes = new Map(Array.from(deleted, (offset) => [offset, undefined]));
+      for (const record of recordsOf(name, ends)) await journal.write(record);
+    }
+    await new Compaction(journal, { engine: this.engine, minBytes: 0 }).erase();
   }
 
   /** Resolves when the changes so far have been written, or have failed. */

@@ -86,6 +86,17 @@ export class AuditService {
     return { items: page.toReversed().map(([, entry]) => entry), next: next > log.firstOffset ? String(next) : null };
   }
 
+  /** @internal Deletes all entries. */
+  async erase(): Promise<void> {
+    const log = await this.engine.internalLog(AUDIT_LOG);
+    if (log === undefined) return;
+    await log.refresh();
+    const end = log.nextOffset;
+    await log.trim(end);
+    await log.refresh();
+    if (log.firstOffset < end) throw new MmmqError(ErrorCode.IO, 'the audit log was written meanwhile; try again');
+  }
+
   /** The action has happened, so a failure here must not fail the request. */
   private async finish(offset: number, result: string): Promise<void> {
     try {

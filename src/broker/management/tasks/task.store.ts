@@ -1,5 +1,5 @@
 import { Listeners } from '../../../common/async/index.js';
-import { isConflict, type ControlEntry, type ControlStore } from '../../../core/index.js';
+import { ignoreConflict, isConflict, type ControlEntry, type ControlStore } from '../../../core/index.js';
 import { TASKS_PREFIX, type TaskRecord } from './task.record.js';
 
 /** Older finished tasks are deleted, and their idempotency keys with them. */
@@ -91,6 +91,15 @@ export class TaskStore {
       .map(({ key }) => key)
       .filter((key) => !this.runningTasks.has(key.slice(CANCEL_PREFIX.length)));
     await Promise.all([...cancellations, ...old].map((key) => this.control.put(key, undefined)));
+  }
+
+  /** Takes what operators have typed out of the finished tasks. Their counts and idempotency keys stay. */
+  async eraseTexts(): Promise<void> {
+    for (const { key, value, version } of this.control.entries(TASKS_PREFIX)) {
+      const { filter, reason, ...rest } = value as TaskRecord;
+      if (rest.state === 'running' || (filter === undefined && reason === undefined)) continue;
+      await this.control.put(key, rest, { ifVersion: version }).catch(ignoreConflict);
+    }
   }
 
   private note(key: string, entry: ControlEntry | undefined): void {

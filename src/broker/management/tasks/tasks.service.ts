@@ -171,6 +171,11 @@ export class TasksService implements OnModuleInit, OnApplicationBootstrap, OnMod
     throw new MmmqError(ErrorCode.IO, `the cancellation is recorded but not finished yet; look at task ${id} later`);
   }
 
+  /** @internal Takes the filters and reasons out of the finished tasks. */
+  eraseTexts(): Promise<void> {
+    return this.store.eraseTexts();
+  }
+
   /** The running replays of the topic. Open dead letters hold their own topic. */
   holders(topic: string): readonly Holder[] {
     return this.store.running

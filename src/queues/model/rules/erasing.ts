@@ -7,13 +7,10 @@ import type { QueueState, Transaction } from '../state/index.js';
 export const ALL_QUEUES = '*:*';
 
 /**
- * Begins an erasure, or waits a little for the one with this ticket. A store with a log handles the call itself, so
- * only PostgreSQL runs this rule.
+ * Begins an erasure, or waits a little for the one with this ticket. Each store handles the call itself, so this
+ * rule only gives the operation its type.
  * @returns whether the erasure is complete
  */
 export function eraseRemoved(_tx: Transaction, _queue: QueueState, _ticket: string): boolean {
-  throw new MmmqError(
-    ErrorCode.OPERATION_REJECTED,
-    'these job queues are in PostgreSQL, whose files mmmq cannot erase; run VACUUM FULL on the tables of their schema',
-  );
+  throw new MmmqError(ErrorCode.OPERATION_REJECTED, 'this store cannot erase removed jobs');
 }

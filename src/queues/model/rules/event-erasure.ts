@@ -21,14 +21,36 @@ const CONTENT: ReadonlyMap<unknown, readonly [field: string, erased: string]> = 
   ['cancelling', ['reason', 'erased']],
 ]);
 
-export interface EventBatch {
+interface EventBatch {
   readonly note: MetadataRow<number>;
   /** Empty if the batch is corrupt. */
   readonly records: readonly EventRecord[];
+  readonly bytes: number;
+}
+
+/** Runs one rule on the queue that is being erased. */
+type RunStep = <Result>(rule: (tx: Transaction, queue: QueueState) => Result, isReading: boolean) => Promise<Result>;
+
+/**
+ * Runs {@link eraseFromEvents} on all events of a queue, in steps.
+ * @param lastSeq where to stop, because a busy queue adds events faster than the steps read them
+ * @returns whether an event after `untilMs` still has a removed job's content
+ */
+export async function eraseQueueEvents(run: RunStep, lastSeq: number, untilMs: number): Promise<boolean> {
+  let isLeft = false;
+  let after: Position | undefined;
+  while ((after?.seq ?? 0) < lastSeq) {
+    const batches = await run((tx, queue) => readBatches(tx, queue, after), true);
+    if (batches.length === 0) break;
+    const isLeftInBatches = await run((tx, queue) => eraseFromEvents(tx, queue, batches, untilMs), false);
+    isLeft ||= isLeftInBatches;
+    after = batches.at(-1)?.note;
+  }
+  return isLeft;
 }
 
 /** Reads the next few batches of a queue's events. */
-export function readBatches(
+function readBatches(
   tx: Transaction,
   queue: QueueState,
   after: Position | undefined,
@@ -46,7 +68,8 @@ export function readBatches(
     (loaded) =>
       notes.map((note, index) => {
         const text = loaded[index];
-        return { note, records: typeof text === 'string' ? decodeBatch(text, note) : [] };
+        if (typeof text !== 'string') return { note, records: [], bytes: 0 };
+        return { note, records: decodeBatch(text, note), bytes: Buffer.byteLength(text) };
       }),
   );
 }
@@ -56,12 +79,7 @@ export function readBatches(
  * @param untilMs later events stay whole, because a listener may not have read them yet
  * @returns whether such an event is left
  */
-export function eraseFromEvents(
-  tx: Transaction,
-  queue: QueueState,
-  batches: readonly EventBatch[],
-  untilMs: number,
-): boolean {
+function eraseFromEvents(tx: Transaction, queue: QueueState, batches: readonly EventBatch[], untilMs: number): boolean {
   let isLeft = false;
   const erase = (record: EventRecord): EventRecord => {
     // Each event of `CONTENT` begins with `event`, its name, `jobId`, the id, and then the field.
@@ -72,13 +90,16 @@ export function eraseFromEvents(
     isLeft ||= ms > untilMs;
     return ms > untilMs ? record : (record.with(CONTENT_INDEX, erased) as unknown as EventRecord);
   };
-  for (const { note, records } of batches) {
+  for (const { note, records, bytes } of batches) {
     // The batch may have been trimmed since it was read.
     if (queue.note(EVENTS, note.key) === undefined) continue;
     const erased = records.map(erase);
     if (erased.every((record, index) => record === records[index])) continue;
     const { key, score, seq, value } = note;
-    tx.putNote(queue, EVENTS, key, { score, seq, value, text: textOf(encodeBatch(erased, score, seq)) });
+    const text = encodeBatch(erased, score, seq);
+    // PostgreSQL adds a batch's size to the queue's total once, and subtracts its current size when it trims it.
+    const padding = tx.database === undefined ? '' : ' '.repeat(Math.max(0, bytes - Buffer.byteLength(text)));
+    tx.putNote(queue, EVENTS, key, { score, seq, value, text: textOf(text + padding) });
   }
   return isLeft;
 }

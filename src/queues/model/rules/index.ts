@@ -14,7 +14,7 @@ export {
   updateProgress,
 } from './editing.js';
 export { ALL_QUEUES, eraseRemoved } from './erasing.js';
-export { eraseFromEvents, readBatches } from './event-erasure.js';
+export { eraseQueueEvents } from './event-erasure.js';
 export {
   eventBatchesOf,
   type EventId,

@@ -1,0 +1,97 @@
+import { resolve } from 'node:path';
+import { expect, it } from '@jest/globals';
+import { Queue } from 'bullmq';
+import { mmmqConnection } from '../../src/bullmq/index.js';
+import { nodeProcesses } from './node-process.js';
+import { mmmq as runCommand } from './recording-terminal.js';
+import { untilTrue } from './until.js';
+
+const PROGRAM = resolve('test/support/erasure.program.mjs');
+const TIMEOUT_MS = 180_000;
+
+/** The routes by which the address outlasts its jobs and topics. */
+const LEFT_BY_DELETION = ['cancelled', 'context', 'delivered', 'header', 'key', 'keyed-error', 'retry-error'];
+const JOB_EVENTS = ['job-error', 'job-progress', 'job-result'];
+const HISTORY = ['dead-letter', 'discard', 'reminder', 'schedule-error'];
+const OTHERS = ['child', 'content', 'job-data', 'job-id', 'job-log', 'job-name', 'job-update', 'parent', 'scheduler'];
+
+interface Store {
+  readonly place: { dir: string } | { postgres: { url: string } };
+  readonly flags: string[];
+  /** Everything that it holds. */
+  contents(): Promise<string>;
+  checkIntegrity(): Promise<void>;
+}
+
+/** Follows docs/operations/erasure.md. */
+export function describeErasure(newStore: () => Promise<Store>): void {
+  const start = nodeProcesses();
+
+  it.each(['running', 'killed'])(
+    'erases a customer of a %s application, and keeps the work of others',
+    async (state) => {
+      const { place, flags, contents, checkIntegrity } = await newStore();
+      const mmmq = async (line: string, ...more: string[]): Promise<string> => {
+        const { code, output, notes } = await runCommand([...line.split(' '), ...more, '--yes', ...flags]);
+        if (code !== 0) throw new Error(`${line}: ${output}${notes}`);
+        return output;
+      };
+      const routes = async (): Promise<string[]> =>
+        [...new Set((await contents()).match(/(?<=alice[+-])[a-z-]+/g))].toSorted();
+      const withQueue = async <T>(name: string, use: (queue: Queue) => Promise<T>): Promise<T> => {
+        const queue = new Queue(name, { connection: mmmqConnection(place) });
+        return use(queue).finally(() => queue.close());
+      };
+
+      const shop = start(PROGRAM, { cwd: process.cwd(), arguments: [JSON.stringify(place)] });
+      await shop.printed(/^ready$/m);
+      await shop.printed(/mailed alice/);
+      await mmmq('schedules run report');
+      await mmmq('schedules put own --topic own --content "alice+schedule" --cron', '0 3 29 2 *');
+      await untilTrue(async () => (await mmmq('dead-letters list rejecter --json')).includes('alice'));
+      await mmmq('dead-letters discard rejecter --with-reason alice+dead-letter@example.com --reason alice+discard');
+      const all = [...LEFT_BY_DELETION, ...JOB_EVENTS, ...HISTORY, ...OTHERS, 'schedule'].toSorted();
+      await untilTrue(async () => (await routes()).length >= all.length);
+      expect(await routes()).toEqual(all);
+      if (state === 'killed') {
+        await shop.end('SIGKILL');
+        await untilTrue(async () => !(await mmmq('nodes --json')).includes('keyed'));
+      }
+
+      await withQueue('mail', (queue) => queue.removeJobScheduler('digest'));
+      for (const jobs of ['completed', 'failed', 'waiting', 'waiting-children'])
+        await mmmq(`queues remove mail --state ${jobs} --text alice`);
+      await mmmq('queues remove parts --state waiting --text alice');
+      await mmmq('queues remove named --state waiting --all');
+      await withQueue('named', (queue) => queue.trimEvents(0));
+      await mmmq('schedules delete own');
+      await mmmq('delayed cancel mailer.a alice-reminder');
+      for (const topic of ['mailer.a', 'rejecter.a', 'keyed.a', 'ordered.a', 'dlq.rejecter', 'dlq.reporter'])
+        await mmmq(`topics purge ${topic}`);
+      const left = await routes();
+      expect([...LEFT_BY_DELETION, ...JOB_EVENTS, ...HISTORY].filter((route) => !left.includes(route))).toEqual([]);
+      const delayed = await mmmq('delayed list --topic mailer.a --json');
+      expect(JSON.parse(delayed).items).toMatchObject([{ id: 'bob-reminder' }]);
+
+      expect(await mmmq('erase')).toContain('backups');
+      expect(await routes()).toEqual(HISTORY);
+      await mmmq('erase --history');
+      expect((await contents()).match(/.{0,80}alice.{0,40}/g)).toBeNull();
+
+      expect(JSON.parse(await mmmq('audit --json')).items).toMatchObject([{ act: 'history.erase', result: 'ok' }]);
+      expect(await mmmq('delayed list --topic mailer.a --json')).toBe(delayed);
+      expect(await contents()).toMatch(/"of":"keyed\/keyed.b".{0,600}no mailbox for bob/);
+      expect(await withQueue('mail', (queue) => queue.getWaiting())).toMatchObject([{ data: { to: 'bob' } }]);
+      expect(await withQueue('mail', (queue) => queue.getCompleted())).toMatchObject([{ returnvalue: 'sent to bob' }]);
+      const accepted = shop.output.match(/(?<=accepted )\d+(?=\n)/g) ?? [];
+      expect(await withQueue('mail', (queue) => queue.getDelayedCount())).toBeGreaterThanOrEqual(accepted.length);
+      if (state === 'running') {
+        await shop.printed(new RegExp(`mailed customer ${accepted.length + 1}\n`));
+        expect(shop.output.match(/(?<=mailed customer )\d+/g)?.slice(0, accepted.length)).toEqual(accepted);
+        await shop.end('SIGKILL');
+      }
+      await checkIntegrity();
+    },
+    TIMEOUT_MS,
+  );
+}
