@@ -1,4 +1,11 @@
-import { serverErrorOf, SqlState, Standbys, STANDBYS_QUERY } from '../common/postgres/index.js';
+import {
+  SchemaCheck,
+  type SchemaLayout,
+  serverErrorOf,
+  SqlState,
+  Standbys,
+  STANDBYS_QUERY,
+} from '../common/postgres/index.js';
 import { ErrorCode, errorMessage, InvalidValueError, MmmqError } from '../core/index.js';
 import type { InboxQuery, InboxTransactions } from './transactions/index.js';
 
@@ -6,6 +13,14 @@ export const DEFAULT_SCHEMA = 'mmmq_inbox';
 
 /** The files in `migrations/`. They are listed so that the check at startup works in a bundle. */
 export const MIGRATION_NAMES: readonly string[] = ['0001_inbox', '0002_holds_and_replays'];
+
+export const INBOX_LAYOUT: SchemaLayout = {
+  tables: {
+    inbox_claim: ['inbox_migration', 'inbox_consumption', 'inbox_horizon'],
+    inbox_reject_change: ['inbox_hold', 'inbox_hold_decision', 'inbox_replay', 'inbox_replay_record'],
+  },
+  counters: [{ table: 'inbox_hold_decision', column: 'id' }],
+};
 
 /** Stricter than PostgreSQL, because some libraries read `?` and `$` as parameters even between quotes. */
 const SCHEMA_NAME = /^(?!pg_)\w{1,63}$/;
@@ -92,6 +107,17 @@ export class InboxDatabase {
     if (missing !== undefined) throw new InboxDatabaseError(`the inbox lacks the migration ${missing}; ${migrate}`);
   }
 
+  schemaCheck(): SchemaCheck {
+    return new SchemaCheck(INBOX_LAYOUT, {
+      schema: this.schema,
+      select: async (text) => {
+        const result = await this.transactions.run((_, query) => query(text, []));
+        return rowsOf<{ value: string }>(result)[0]?.value as string;
+      },
+      failure: (problem) => new InboxDatabaseError(`the inbox database ${problem}`),
+    });
+  }
+
   /** Whether this database has a store of mmmq to which this role may publish or add jobs. */
   async reachesStore(): Promise<boolean> {
     const tables = await this.sql`SELECT 1 AS n FROM pg_catalog.pg_class
@@ -106,8 +132,7 @@ export class InboxDatabase {
     return async <Row>(...[strings, ...values]: Parameters<Sql>) => {
       const bound = values.map((value) => (value === undefined ? null : String(value)));
       const result = await query(this.textOf(strings), bound);
-      const rows = (Array.isArray(result) ? result : (result as { rows: unknown }).rows) as { json: string }[];
-      return rows.map(({ json }) => JSON.parse(json) as Row);
+      return rowsOf<{ json: string }>(result).map(({ json }) => JSON.parse(json) as Row);
     };
   }
 
@@ -122,4 +147,8 @@ export class InboxDatabase {
     }
     return text;
   }
+}
+
+function rowsOf<Row>(result: unknown): Row[] {
+  return (Array.isArray(result) ? result : (result as { rows: unknown }).rows) as Row[];
 }

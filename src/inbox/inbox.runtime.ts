@@ -60,7 +60,10 @@ export class InboxRuntime {
   }
 
   private async inspectDatabase(): Promise<void> {
+    const schemaCheck = this.database.schemaCheck();
+    await schemaCheck.assertHasTables();
     await this.database.check();
+    await schemaCheck.repairSequences((message) => this.logger.warn(message));
     // The first reading shows a jump of the clock before the first purge.
     await this.clock.now();
     await this.inbox.findStore((message) => this.logger.warn(message));

@@ -1,10 +1,11 @@
 import { OptionRules } from '../common/options/index.js';
 import { codeFile } from '../common/packaging/index.js';
 import { type MigrateOptions, migrateSchema, type MigrationSet, STARTUP_WAIT } from '../common/postgres/index.js';
-import { checkedSchema, DEFAULT_SCHEMA, InboxDatabaseError } from './inbox.database.js';
+import { checkedSchema, DEFAULT_SCHEMA, INBOX_LAYOUT, InboxDatabaseError } from './inbox.database.js';
 
 const INBOX: MigrationSet = {
   subject: 'inbox',
+  layout: INBOX_LAYOUT,
   directory: () => codeFile('inbox/migrations'),
   failure: (message, options) => new InboxDatabaseError(message, options),
 };

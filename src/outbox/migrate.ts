@@ -7,6 +7,7 @@ import {
 } from '../common/postgres/index.js';
 import { OutboxDatabaseError } from './append/index.js';
 import { CDC_MIGRATION, migrationsDirectory } from './migrations-directory.js';
+import { OUTBOX_LAYOUT } from './resource/index.js';
 
 export interface MigrateOptions extends SchemaOptions {
   /** Also applies the migration for change data capture. Polling continues until a cutover. False by default. */
@@ -15,6 +16,7 @@ export interface MigrateOptions extends SchemaOptions {
 
 const OUTBOX: MigrationSet = {
   subject: 'outbox',
+  layout: OUTBOX_LAYOUT,
   directory: migrationsDirectory,
   failure: (message, options) => new OutboxDatabaseError(message, options),
 };

@@ -308,6 +308,11 @@ CREATE TABLE job_store (
   CONSTRAINT job_store_pkey PRIMARY KEY (is_only)
 );
 
+CREATE TABLE job_used_queue_ids (
+  id bigint NOT NULL,
+  CONSTRAINT job_used_queue_ids_pkey PRIMARY KEY (id)
+);
+
 CREATE TABLE messages (
   log_offset bigint NOT NULL,
   log_position bigint NOT NULL,
@@ -1959,10 +1964,12 @@ CREATE FUNCTION job_save_head(h job_queues)
 RETURNS void LANGUAGE plpgsql AS $f$
 DECLARE
   v_revision bigint := h.revision;
+  v_is_new boolean;
 BEGIN
   h.revision := v_revision + 1;
-  WITH former AS (DELETE FROM job_queues WHERE key = h.key AND revision = v_revision)
-  INSERT INTO job_queues SELECT h.*;
+  WITH former AS (DELETE FROM job_queues WHERE key = h.key AND revision = v_revision RETURNING id)
+  INSERT INTO job_queues SELECT h.* RETURNING NOT EXISTS (SELECT FROM former) INTO v_is_new;
+  IF v_is_new THEN PERFORM job_use_queue_id(h.id); END IF;
 END $f$;
 
 CREATE FUNCTION job_settle(p_incarnation text, p_client text, p_number bigint, p_keys text[])
@@ -2361,6 +2368,15 @@ BEGIN
   h.events_from := v_score;
 END $f$;
 
+CREATE FUNCTION job_use_queue_id(p_id bigint)
+RETURNS void LANGUAGE plpgsql AS $f$
+BEGIN
+  INSERT INTO job_used_queue_ids VALUES (p_id) ON CONFLICT DO NOTHING;
+  IF FOUND THEN RETURN; END IF;
+  RAISE unique_violation USING MESSAGE = 'cannot create the queue, because the sequence job_queue_ids is behind its '
+    'data; to repair it, start a process of mmmq 0.6 or later';
+END $f$;
+
 CREATE FUNCTION job_write_rows(INOUT h job_queues, p jsonb, p_blob bytea, p_version bigint)
 RETURNS job_queues LANGUAGE plpgsql AS $f$
 DECLARE
@@ -2666,4 +2682,4 @@ BEGIN
   END IF;
 END $f$;
 
-INSERT INTO broker_version VALUES (1), (-2), (-3), (-4), (-5), (-6), (-7), (-8), (-9);
+INSERT INTO broker_version VALUES (1), (-2), (-3), (-4), (-5), (-6), (-7), (-8), (-9), (-10);

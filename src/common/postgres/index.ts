@@ -35,6 +35,7 @@ export { migrateSchema, NON_MIGRATION_FILE, type MigrationSet } from './migrate-
 export type { DatabasePassword, MigrateOptions } from './migrate.options.js';
 export { PostgresDatabase, type DatabaseOptions, type Queries } from './postgres.database.js';
 export { CommitWatch, HAS_SYNCHRONOUS_STANDBY, SAFE_COMMIT_SETTINGS } from './safe-commit.js';
+export { SchemaCheck, type SchemaLayout } from './schema-check.js';
 export { checkedSchemaName, quotedName } from './schema-name.js';
 export { newStatementPrefix, seemsDirect, type Statement } from './session.js';
 export { Standbys, STANDBYS_QUERY } from './standbys.js';

@@ -6,6 +6,7 @@ import { isolatedClientClass } from './isolated-client.js';
 import type { MigrateOptions } from './migrate.options.js';
 import { missingGrant } from './missing-grant.js';
 import { loadPg } from './pg.loader.js';
+import { SchemaCheck, type SchemaLayout } from './schema-check.js';
 import { checkedSchemaName, quotedName } from './schema-name.js';
 import { applyText, BEGIN, sessionSettings } from './session-settings.js';
 import { warnOfIgnoredSchema } from './url-client.js';
@@ -23,15 +24,17 @@ const CONNECT_TIMEOUT_MS = 30_000;
 export interface MigrationSet {
   /** Names the feature in messages: `outbox`. Its applied migrations are recorded in `<subject>_migration`. */
   readonly subject: string;
+  readonly layout: SchemaLayout;
   directory(): string;
   /** Names of migrations in the directory that this run leaves out. */
   readonly skipped?: readonly string[];
-  /** Creates the error for a missing privilege. */
-  failure(message: string, options: ErrorOptions): Error;
+  /** Creates the error for a missing privilege or a damaged schema. */
+  failure(message: string, options?: ErrorOptions): Error;
 }
 
 /**
- * Applies pending migrations in one transaction, and creates the schema if it is missing.
+ * Applies pending migrations in one transaction, and creates the schema if it is missing. It also repairs the
+ * sequences, to which the application's role may have no rights.
  * @returns the names of the migrations applied by this call
  */
 export async function migrateSchema(
@@ -54,6 +57,7 @@ export async function migrateSchema(
   try {
     await client.query(`SELECT pg_advisory_xact_lock(${MIGRATION_LOCK})`);
     await ensureSchema(client, schema);
+    await checkSchema(set, client, schema);
     const done = await runner({
       dbClient: withinTransaction(client),
       dir,
@@ -118,6 +122,21 @@ function withinTransaction(client: Client): Client {
 async function ensureSchema(client: Client, schema: string): Promise<void> {
   const { rows } = await client.query('SELECT FROM pg_catalog.pg_namespace WHERE nspname = $1', [schema]);
   if (rows.length === 0) await client.query(`CREATE SCHEMA ${quotedName(schema)}`);
+}
+
+async function checkSchema(set: MigrationSet, client: Client, schema: string): Promise<void> {
+  const { layout, subject } = set;
+  const counters = [...layout.counters, { table: `${subject}_migration`, column: 'id' }];
+  const check = new SchemaCheck(
+    { ...layout, counters },
+    {
+      schema,
+      select: async (text) => (await client.query<{ value: string }>(text)).rows[0]?.value as string,
+      failure: (problem) => set.failure(`the ${subject} database ${problem}`),
+    },
+  );
+  await check.assertHasTables();
+  await check.repairSequences(() => undefined);
 }
 
 /** Loaded lazily, because only migrations need it. */

@@ -1,1 +1,2 @@
-export { assertSameDatabase, openResource, type OutboxResource } from './outbox.resource.js';
+export { OUTBOX_LAYOUT } from './outbox.layout.js';
+export { assertSameDatabase, openResource, type OutboxResource, repairSequences } from './outbox.resource.js';

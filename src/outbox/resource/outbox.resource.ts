@@ -1,5 +1,6 @@
 import {
   quotedName,
+  SchemaCheck,
   serverErrorOf,
   type OutboxTransaction,
   type PostgresDatabase,
@@ -9,6 +10,7 @@ import {
 import { errorMessage, shellWord } from '../../core/index.js';
 import { OutboxDatabaseError } from '../append/index.js';
 import { CDC_MIGRATION, MIGRATION_NAMES } from '../migrations-directory.js';
+import { OUTBOX_LAYOUT } from './outbox.layout.js';
 
 /** Identifies the outbox's database and its current publication authority. */
 export interface OutboxResource {
@@ -49,6 +51,7 @@ const DIVISION_BY_ZERO = '22012';
 export async function openResource(database: PostgresDatabase): Promise<OutboxResource> {
   const schema = JSON.stringify(database.schema);
   const applied = await appliedMigrations(database);
+  await schemaCheckOf(database).assertHasTables();
   const missing = MIGRATION_NAMES.filter((name) => !applied.has(name));
   if (missing.length > 0)
     throw new OutboxDatabaseError(
@@ -74,6 +77,29 @@ export async function openResource(database: PostgresDatabase): Promise<OutboxRe
     serverVersion: row.version,
     hasCdc,
   };
+}
+
+/** @throws {OutboxDatabaseError} a sequence is behind its data, and this connection cannot repair it */
+export async function repairSequences(database: PostgresDatabase, warn: (message: string) => void): Promise<void> {
+  try {
+    await schemaCheckOf(database).repairSequences(warn);
+  } catch (error) {
+    if (error instanceof OutboxDatabaseError) throw error;
+    // A repair may have to read a large table, and only a migration has no timeout.
+    throw new OutboxDatabaseError(
+      `cannot check the sequences of the outbox: ${errorMessage(error)}; after a move of the database, ` +
+        `run "mmmq outbox migrate --schema ${shellWord(database.schema)}" on it and restart`,
+      { cause: error },
+    );
+  }
+}
+
+function schemaCheckOf(database: PostgresDatabase): SchemaCheck {
+  return new SchemaCheck(OUTBOX_LAYOUT, {
+    schema: database.schema,
+    select: async (text) => (await database.run<{ value: string }>({ name: text, text }))[0]?.value as string,
+    failure: (problem) => new OutboxDatabaseError(`the outbox database ${problem}`),
+  });
 }
 
 async function appliedMigrations(database: PostgresDatabase): Promise<ReadonlySet<string>> {

@@ -14,7 +14,7 @@ import { DeliveryReader, DispositionApplier, RequestRate, type OperationsDepende
 import { MmmqBrokerPublisher } from '../publisher/index.js';
 import { OutboxReadiness } from '../readiness/index.js';
 import { outboxClock, Relay, RelayLog } from '../relay/index.js';
-import { assertSameDatabase, openResource, type OutboxResource } from '../resource/index.js';
+import { assertSameDatabase, openResource, type OutboxResource, repairSequences } from '../resource/index.js';
 import { CdcRetention, lastResolvedBefore, Retention, startRetentionLoop } from '../retention/index.js';
 import type { OutboxModuleOptions, OutboxSettings } from '../settings/index.js';
 import { committedHashOf } from './committed-hash.js';
@@ -132,6 +132,7 @@ export class OutboxRuntime {
         onWait: (message) => logger.warn(message),
         clock: deps.clock,
       });
+      await repairSequences(database, (message) => logger.warn(message));
       if (options.applicationConnection !== undefined)
         await assertSameDatabase(options.applicationConnection, resource, settings.database.schema);
       publisher = await publisherOf(options.publisher, deps);

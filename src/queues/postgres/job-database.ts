@@ -15,7 +15,7 @@ import {
 import { AnswerCache, type Difference } from './answers.js';
 import { Conversion, NotReadyError } from './conversion.js';
 import { type JobFields, keyOf, textArrayOf } from './row.codec.js';
-import { prepareQueues } from './schema/index.js';
+import { prepareQueues, repairJobSequences } from './schema/index.js';
 import { SharedLocks } from './shared-locks.js';
 import { SHORT_STEP, ShortSteps } from './short-step.js';
 import type { QuestionList, Step } from './step.js';
@@ -402,7 +402,9 @@ export class JobDatabase {
 
   async #check(): Promise<Opened> {
     const { database, logger } = this;
-    if (!this.#isPrepared) this.#shortSteps = (await prepareQueues(database, logger)) ? new ShortSteps() : undefined;
+    // The URL may now lead to a copy of the database.
+    if (this.#isPrepared) await repairJobSequences(database, logger, (text) => this.query(text, []));
+    else this.#shortSteps = (await prepareQueues(database, logger)) ? new ShortSteps() : undefined;
     this.#isPrepared = true;
     const seen = Object.fromEntries([...this.#seen].map(([queue, { seq }]) => [keyOf(queue), seq]));
     const sentAtMs = monotonicMs();

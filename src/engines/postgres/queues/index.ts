@@ -1,6 +1,6 @@
 export { APPLICATION_NAME, clientConfigOf } from '../connection-pool.js';
 export { ConnectionQuota, isTooManyConnections } from '../connection-quota.js';
-export { COMMIT_AND_CHAIN, Database, type EngineLogger, writeFailure } from '../database.js';
+export { COMMIT_AND_CHAIN, Database, type EngineLogger, isLockTimeout, writeFailure } from '../database.js';
 export { readEntries } from '../entries.js';
 export { followsCommit, type Row, type Statement, type Value } from '../pipeline.js';
 export type { PostgresOptions } from '../postgres.options.js';
@@ -15,6 +15,7 @@ export {
   prepareSchema,
   QUEUES,
   readAsGuest,
+  schemaCheckOf,
   unfinishedMigration,
   unusable,
 } from '../schema/index.js';

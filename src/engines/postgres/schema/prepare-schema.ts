@@ -16,6 +16,7 @@ import { NEWEST_HEAD } from './0002-newest-head.sql.js';
 import { EARLY_RELEASE, EARLY_RELEASE_VERSION } from './0006-early-release.sql.js';
 import { UNLOCKED_FLUSH, UNLOCKED_FLUSH_VERSION } from './0008-unlocked-flush.sql.js';
 import { LEASE_SLOTS, LEASE_SLOTS_VERSION } from './0009-lease-slots.sql.js';
+import { ENGINE_LAYOUT, schemaCheckOf, TABLES } from './layout.js';
 import { hasVersionTable, migrate, type Migration } from './migrate.js';
 
 /** A node does not start on a higher version. */
@@ -39,7 +40,6 @@ const OPTIONAL: readonly Migration[] = [
   { version: LEASE_SLOTS_VERSION, sql: LEASE_SLOTS },
 ];
 const MIN_SERVER_VERSION = 130_000;
-const TABLES = ['cluster', 'topics', 'heads', 'messages', 'staged', 'control', 'nodes', 'claims'];
 const UNTRUSTED_CERTIFICATE = /self.signed certificate|unable to (get|verify) .*certificate/;
 const NO_PRIMARY_KEY = '42P10';
 const NAME_TAKEN = ['42P07', '42710', '42723'];
@@ -89,6 +89,8 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
       : `GRANT CREATE ON DATABASE ${name} TO ${user}, or CREATE SCHEMA "${schema}" AUTHORIZATION ${user}`;
   const use = grantsOf(schema, user as string);
   const denied = (grant: string): MmmqError => deniedError(database, user as string, grant);
+  const check = schemaCheckOf(database, ENGINE_LAYOUT);
+  await check.assertHasTables();
   try {
     if (exists !== 't') await migrate(database, [...REQUIRED, ...OPTIONAL]);
     // An emptied schema may be that of an older version, and this role may not own it.
@@ -109,6 +111,7 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
     if (!NAME_TAKEN.includes(sqlState)) throw error;
     throw unusable(database, `has other objects in schema ${schema}; set ${nameOf('schema')} to an unused name`);
   }
+  await check.repairSequences((message) => logger.warn(message));
   await migrateOptional(database, logger);
   return user as string;
 }

@@ -1,0 +1,28 @@
+import { SchemaCheck, type SchemaLayout } from '../../../common/postgres/index.js';
+import { settingsError } from '../../../core/index.js';
+import type { Database } from '../database.js';
+import type { Row } from '../pipeline.js';
+
+export const TABLES = ['cluster', 'topics', 'heads', 'messages', 'staged', 'control', 'nodes', 'claims'];
+
+/** It omits `broker_version`, which startup can rebuild. */
+export const ENGINE_LAYOUT: SchemaLayout = {
+  tables: { commit_checkpoint: TABLES },
+  counters: [
+    { table: 'topics', column: 'id' },
+    { table: 'staged', column: 'id' },
+    { table: 'claims', column: 'epoch', sequence: 'epochs' },
+  ],
+};
+
+export function schemaCheckOf(
+  database: Database,
+  layout: SchemaLayout,
+  query = (text: string): Promise<Row[]> => database.query(text),
+): SchemaCheck {
+  return new SchemaCheck(layout, {
+    schema: database.options.schema,
+    select: async (text) => (await query(text))[0]?.[0] as string,
+    failure: (problem) => settingsError(`${database.name} ${problem}`),
+  });
+}
