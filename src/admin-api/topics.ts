@@ -135,6 +135,10 @@ export interface TrimResult {
   readonly kept?: readonly TopicKeptMessages[] | undefined;
   /** Set if further topics were not examined for `kept`. */
   readonly isKeptPartial?: true | undefined;
+  /** The finished jobs that a retention run removed. Absent without job queues, and before 0.6.0. */
+  readonly jobs?: number | undefined;
+  /** Why a retention run could not remove all expired jobs. */
+  readonly jobsProblem?: string | undefined;
 }
 
 export interface TopicKeptMessages extends KeptMessages {

@@ -63,7 +63,7 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   const clientName = isListed ? clientNameOf(prefix, name, workerSuffix) : '';
   const client = { queue: `${prefix}:${name}`, name: clientName, isWorker: isListed };
   const isRunning = (): boolean => (this as Partial<bullmq.Worker> | undefined)?.isRunning?.() === true;
-  const session = new Session({ ...settings, location }, client, () => isOpenWorker(this), isRunning);
+  const session = new Session({ ...settings, location }, client, () => isOpenWorker(this), isRunning, owner);
   const backend = new MmmqBackend(session, true, name, prefix, owner, supervisor);
   // On a directory, filling would give a whole burst to the first worker that wakes. Single takes spread it evenly.
   if (isWorker && 'postgres' in location && this !== undefined) backend.fillSlotsOf(this as bullmq.Worker);

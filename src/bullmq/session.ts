@@ -14,6 +14,7 @@ import type {
   QueueLimits,
 } from '../queues/model/index.js';
 import type { ConnectionSettings, Retention } from './connection.options.js';
+import { SessionRetention, type WorkerRemoval } from './session-retention.js';
 
 const ADDRESS = `${hostname()}:${process.pid}`;
 const OPEN_BACKOFF = { initialMs: 100, maxMs: 5_000 };
@@ -60,6 +61,8 @@ export class Session extends EventEmitter {
   #main: CallScope = newScope();
   /** A worker's search for jobs, which also ends when it pauses or begins to close. */
   #fetching: CallScope = newScope();
+  readonly #upkeep: CallScope = { end: this.#end };
+  readonly #retention: SessionRetention;
   /** A worker's calls on the main scope that have not ended. */
   #openCalls = 0;
   /** Whether one of those has met a storage error since there were none. */
@@ -70,15 +73,18 @@ export class Session extends EventEmitter {
    * @param owner a storage error does not reject a worker's calls: they wait until the storage works again
    * @param isOnlyPaused whether a worker that has stopped fetching is known not to be closing
    * @param isRunning whether a worker fetches its jobs itself
+   * @param removal a worker's own options
    */
   constructor(
     private readonly settings: ConnectionSettings,
     owner: Pick<ConnectedClient, 'queue' | 'name' | 'isWorker'>,
     private readonly isOnlyPaused: () => boolean = () => false,
     private readonly isRunning: () => boolean = () => false,
+    removal: WorkerRemoval = {},
   ) {
     super();
     this.isWorker = owner.isWorker;
+    this.#retention = new SessionRetention(this, settings, owner.queue, owner.isWorker ? removal : undefined);
     Session.#lastId += 1;
     this.#client = { ...owner, id: Session.#lastId, address: ADDRESS, connectedAtMs: Date.now() };
     [this.#connection, this.#member] = SharedConnection.join(settings.location);
@@ -106,6 +112,15 @@ export class Session extends EventEmitter {
   /** Like {@link call}, but {@link stopFetching} ends a wait for the storage. */
   readonly fetch: QueueCall = (name, queue, ...args) =>
     this.#callOn(this.#fetching, (call) => call(name, queue, ...args));
+
+  /** Like {@link call}, but the application's calls do not queue behind it. */
+  readonly upkeep: QueueCall = (name, queue, ...args) =>
+    this.#callOn(this.#upkeep, (call) => call(name, queue, ...args));
+
+  /** Call before a job is finished. */
+  onFinishing(option: keyof Retention): void {
+    this.#retention.onFinishing(option);
+  }
 
   get isFetching(): boolean {
     return !this.#fetching.end.aborted;
@@ -223,6 +238,7 @@ export class Session extends EventEmitter {
       .then(() => this.#connection.leave(this.#member))
       .finally(() => this.emit('close'));
     this.stopFetching();
+    this.#retention.stop();
     clearTimeout(this.#giveUpTimer);
     this.#main.end.end();
     this.#end.end();
@@ -246,6 +262,7 @@ export class Session extends EventEmitter {
       this.#lastError = message;
       throw error;
     }
+    if (this.closing === undefined) this.#retention.start(this.#connection);
     this.emit('ready');
   }
 
@@ -264,6 +281,8 @@ export class Session extends EventEmitter {
 
   #callOf(scope: CallScope, store: QueueAccess): QueueCall {
     const onError = (error: Error): void => {
+      // The worker's own calls report the same outage.
+      if (scope === this.#upkeep) return;
       this.#isHeld ||= scope === this.#main;
       this.#considerGivingUp();
       this.#report(error);

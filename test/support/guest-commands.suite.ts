@@ -87,6 +87,15 @@ export function describeGuestCommands(tools: ReturnType<typeof shops>, newTarget
     expect(restarted.output).not.toMatch(/mailed [29]/);
   });
 
+  it('removes the expired jobs of a stopped application', async () => {
+    const { place, flags, env } = await newTarget();
+    await (await shop({ ...place, fails: ['a', 'b'], removeOnFail: { age: 3_600 }, clockBehindMs: 7_200_000 })).end();
+    for (const line of ['Removed 2 finished jobs.', 'Removed 0 finished jobs.']) {
+      const result = await run(['retention', 'run', ...flags], env);
+      expect(result).toEqual({ code: 0, output: expect.stringContaining(line), errors: '' });
+    }
+  });
+
   it('keeps one console open from jobs only to events and jobs, and through a crash', async () => {
     const { place, flags } = await newTarget();
     await (await shop({ ...place, fails: ['a'] })).end();

@@ -6,7 +6,9 @@ import { BrokerModule } from 'mmmq';
 import { mmmqConnection } from 'mmmq/bullmq';
 import { LocalModule } from 'mmmq/local';
 
-const { kind, dir, postgres, fails = [], more = {} } = JSON.parse(process.argv[2]);
+const { kind, dir, postgres, fails = [], more = {}, removeOnFail, clockBehindMs = 0 } = JSON.parse(process.argv[2]);
+const { now } = Date;
+Date.now = () => now() - clockBehindMs;
 const storage = { rootDir: dir, ...more };
 const modules = {
   LocalModule: () => LocalModule.forRoot({ storage, lockWaitMs: 0 }),
@@ -16,7 +18,9 @@ class AppModule {}
 Module({ imports: kind in modules ? [modules[kind]()] : [] })(AppModule);
 const app = await NestFactory.createApplicationContext(AppModule, { logger: ['error', 'warn'] });
 
-const connection = mmmqConnection(postgres ? { postgres } : { dir, lockWaitMs: 0, ...more });
+const connection = mmmqConnection(
+  postgres ? { postgres, removeOnFail } : { dir, lockWaitMs: 0, removeOnFail, ...more },
+);
 const queue = new Queue('mail', { connection });
 const send = async (job) => {
   if (fails.includes(job.id)) throw new Error('the mail server is down');

@@ -1,11 +1,12 @@
 import { randomUUID } from 'node:crypto';
 import { type BeforeApplicationShutdown, Inject, Injectable, Logger, Optional } from '@nestjs/common';
-import { WaitEnd } from '../../common/async/index.js';
+import { areTimersFake, repeatEvery, unreferencedClock, WaitEnd } from '../../common/async/index.js';
 import { realPathOf } from '../../common/file-system/index.js';
-import { useNestLogger } from '../../common/telemetry/index.js';
+import { SafeLogger, useNestLogger } from '../../common/telemetry/index.js';
 import {
   BROKER_SCHEMA,
   ENGINE,
+  errorMessage,
   postgresAddress,
   stoppingError,
   type Engine,
@@ -20,7 +21,7 @@ import type {
   PostgresLocation,
   SharedConnection,
 } from '../../queues/connection/index.js';
-import type { QueueAccess, QueueLimits } from '../../queues/model/index.js';
+import type { QueueAccess, QueueLimits, RetentionSweep } from '../../queues/model/index.js';
 import type * as Protocol from '../../queues/protocol/index.js';
 import { BROKER_SETTINGS, type BrokerSettings, NO_QUEUES_ON_KAFKA } from '../settings/index.js';
 import { DirectoryEngine } from '../storage/index.js';
@@ -35,6 +36,7 @@ export type GivenQueues = Pick<BrokerQueues, 'queues' | 'hasQueues' | 'limits'>;
 
 /** How long the first use of a shared directory's queues waits for their owner. */
 const OWNER_WAIT_MS = 15_000;
+const SWEEP_INTERVAL_MS = 60_000;
 
 interface Joined {
   readonly connection: SharedConnection;
@@ -100,6 +102,24 @@ export class BrokerQueues implements BeforeApplicationShutdown {
     return (await this.engine.internalLog(QUEUES_LOG)) !== undefined;
   }
 
+  /** Applies the rules of retention that workers have stored. @returns the number of jobs, if there are queues */
+  async removeExpired(): Promise<number | undefined> {
+    return (await this.hasQueues()) ? this.#run(await newSweep()) : undefined;
+  }
+
+  /** Does that until shutdown, for the queues whose workers have gone. */
+  keepRemovingExpired(): void {
+    let sweep: RetentionSweep | undefined;
+    const task = async (): Promise<void> => {
+      if (!areTimersFake() && (await this.hasQueues())) await this.#run((sweep ??= await newSweep()));
+    };
+    const onFailure = (error: unknown, previous: string | undefined): void => {
+      if (this.#end.aborted || errorMessage(error) === previous) return;
+      new SafeLogger(new Logger('Retention')).warn(`cannot remove the expired jobs: ${errorMessage(error)}`);
+    };
+    void repeatEvery(SWEEP_INTERVAL_MS, task, this.#end, { clock: unreferencedClock, onFailure });
+  }
+
   /**
    * Names the store of these queues, or that of a result of `mmmqConnection`. Equal names mean one store.
    * @returns undefined for memory, and for a broker's URL, which may be that of this process
@@ -124,6 +144,11 @@ export class BrokerQueues implements BeforeApplicationShutdown {
     return this.settings.engine === 'kafka' && this.engine.isShared === true;
   }
 
+  async #run(sweep: RetentionSweep): Promise<number> {
+    const call = (await this.queues()).client({ limits: await this.limits() });
+    return (await sweep.run(call)).removed;
+  }
+
   async #join(): Promise<Joined> {
     const { SharedConnection, testMemory } = await import('../../queues/connection/index.js');
     const location = this.#storedLocation() ?? testMemory() ?? { memory: `broker-${randomUUID()}` };
@@ -142,4 +167,9 @@ export class BrokerQueues implements BeforeApplicationShutdown {
       return { postgres: { ...postgres, maxConnections: postgres.maxJobConnections } };
     return undefined;
   }
+}
+
+async function newSweep(): Promise<RetentionSweep> {
+  const model = await import('../../queues/model/index.js');
+  return new model.RetentionSweep();
 }

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Readable } from 'node:stream';
-import { Inject, Injectable, Logger, type OnModuleDestroy } from '@nestjs/common';
+import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import { systemClock, WaitEnd } from '../../common/async/index.js';
 import {
   type BodyBuffer,
@@ -61,7 +61,7 @@ interface Exchange {
 
 /** Admits the requests of the queue routes, and turns their failures into responses. */
 @Injectable()
-export class QueueEndpoint implements OnModuleDestroy {
+export class QueueEndpoint implements OnApplicationBootstrap, OnModuleDestroy {
   readonly rule: BodyRule<BodyBuffer>;
   readonly #logger = new SafeLogger(new Logger('Queues'));
   readonly #inFlight = new Set<WaitEnd>();
@@ -82,6 +82,10 @@ export class QueueEndpoint implements OnModuleDestroy {
       setting: 'mmmq.broker.queues.max-request-bytes',
       receive: intoBuffer,
     };
+  }
+
+  onApplicationBootstrap(): void {
+    if (this.settings.queues.serve !== false) this.brokerQueues.keepRemovingExpired();
   }
 
   /** Reads the body before the application's parsers do, but only for a token with a queue scope. */

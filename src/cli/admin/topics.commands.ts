@@ -115,15 +115,17 @@ async function forgetCheckpoint(context: Context, topic: string, dispatcher: str
 }
 
 async function report({ output }: Context, result: TrimResult): Promise<ExitCode> {
-  const { messages, bytes, topics, undelivered, failed, kept = [], isKeptPartial } = result;
+  const { messages, bytes, topics, undelivered, failed, kept = [], isKeptPartial, jobs, jobsProblem } = result;
   await output.result(result, () => [
     `Deleted ${counted(messages, 'message')} (${size(bytes)}) from ${counted(topics, 'topic')}.`,
     ...(undelivered > 0 ? [`${amount(undelivered)} of them had not been delivered.`] : []),
     ...(failed > 0 ? [`${counted(failed, 'topic')} could not be trimmed; the broker's log has the reasons.`] : []),
+    ...(jobs === undefined ? [] : [`Removed ${counted(jobs, 'finished job')}.`]),
+    ...(jobsProblem === undefined ? [] : [`Expired jobs may remain: ${jobsProblem}`]),
     ...kept.flatMap((each) => keptLines(each.topic, each, output)),
     ...(isKeptPartial ? ['', output.suggest('For the other topics, run "mmmq topics show <topic>".')] : []),
   ]);
-  return failed > 0 ? ExitCode.FINDINGS : ExitCode.OK;
+  return failed > 0 || jobsProblem !== undefined ? ExitCode.FINDINGS : ExitCode.OK;
 }
 
 function keptLines(topic: string, { offset, messages, explanation, remedy }: KeptMessages, output: Output): string[] {

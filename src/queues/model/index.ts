@@ -8,6 +8,7 @@ export type {
   QueueAccess,
   QueueCall,
 } from './queue-access.js';
+export { RetentionSweep } from './retention-sweep.js';
 export {
   ACTIVITY,
   activityOf,
@@ -40,6 +41,7 @@ export {
   type Fed,
   type FedMessage,
   type Finish,
+  FINISHED_STATES,
   type FoundJob,
   GONE,
   type GroupView,
@@ -60,6 +62,7 @@ export {
   localJobs,
   LOG,
   markClosed,
+  MAX_EXPIRED_JOBS,
   META,
   NEVER,
   type NewJob,
@@ -71,6 +74,10 @@ export {
   recoverJobs,
   type Refusal,
   RefusedError,
+  REMOVAL_OPTIONS,
+  removesJobs,
+  type RetentionRule,
+  type RetentionRules,
   SCHEDULERS,
   type SchedulerView,
   type SearchCursor,

@@ -53,6 +53,11 @@ export const OPERATIONS = {
   obliterate: [rules.obliterate, 'remove'],
   eraseRemoved: [rules.eraseRemoved, READ],
 
+  setRetention: [rules.setRetention, 'remove'],
+  listRetained: [rules.listRetained, READ],
+  selectExpired: [rules.selectExpired, READ],
+  removeExpired: [rules.removeExpired, 'remove'],
+
   upsertScheduler: [rules.upsertScheduler, 'add'],
   advanceScheduler: [rules.advanceScheduler, 'work'],
   removeScheduler: [rules.removeScheduler, 'remove'],

@@ -12,9 +12,12 @@ import {
   type JobFilter,
   type Json,
   type KeepRule,
+  MAX_EXPIRED_JOBS,
   type NewJob,
   type OperationName,
   type ParentLink,
+  type RetentionRule,
+  type RetentionRules,
   type Taker,
 } from '../model/index.js';
 import {
@@ -111,6 +114,13 @@ const finish = shape<Finish>({
   maxMetricPoints: optional(numberIn(0, Infinity)),
   next: optional(taker),
 });
+
+const retentionRule = shape<RetentionRule>({
+  count: optional(natural),
+  age: optional(natural),
+  sparedUntil: optional(time),
+});
+const retention = shape<RetentionRules>({ completed: retentionRule, failed: retentionRule });
 
 const failureFields = {
   failedReason: optional(text),
@@ -227,6 +237,11 @@ export const ARGUMENT_CHECKS: { readonly [Name in OperationName]?: ChecksOf<Argu
   clean: [optional(oneOf(JOB_STATES)), number, number],
   obliterate: [flag, index],
   eraseRemoved: [ticket],
+
+  setRetention: [retention],
+  listRetained: [optional(retention)],
+  selectExpired: [finished, optional(retention), optional(shape({ score: finite, seq: finite }))],
+  removeExpired: [finished, listOf(tupleOf<[string, number]>(text, finite), MAX_EXPIRED_JOBS)],
 
   upsertScheduler: [text, template, patternAt, iteration],
   advanceScheduler: [text, optional(text), patternAt, iteration],

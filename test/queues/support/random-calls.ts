@@ -227,6 +227,11 @@ export class RandomCalls {
     getGroup: [1, () => [this.#groupId()]],
     listGroups: [1, () => [this.dice.below(2), 3]],
     countPausedGroups: [1, () => []],
+    setRetention: [1, () => [{ completed: { count: 1 }, failed: { age: this.dice.below(2) } }]],
+    listRetained: [1, () => []],
+    selectExpired: [1, () => [this.dice.pick(['completed', 'failed'])]],
+    // Each store numbers its rows differently, so this version is one that no job has.
+    removeExpired: [1, () => ['failed', [[this.#id(), 0]]]],
     publishEvent: [1, () => [['event', this.#text()], 10_000]],
     trimEvents: [1, () => [10_000]],
     lastEventId: [1, () => []],
@@ -260,6 +265,11 @@ export class RandomCalls {
 async function toEnd(caller: Caller, call: RandomCall) {
   const [name] = call;
   const result = await caller(...call);
+  if (name === 'selectExpired') {
+    const parts = [result];
+    while (!parts.at(-1)['isDone']) parts.push(await caller(...call, undefined, parts.at(-1)['last']));
+    return parts.flatMap((part) => part['jobs'].map(([id]) => id));
+  }
   if (name !== 'searchJobs' && name !== 'selectJobs') return result;
   const steps = [result];
   while (steps.at(-1)['next']) steps.push(await caller(...call, steps.at(-1)['next']));

@@ -3,6 +3,7 @@ import { ModulesContainer } from '@nestjs/core';
 import { providersOf } from '../../../common/lifecycle/index.js';
 import { DelayService } from '../../delay/index.js';
 import { DispatcherGroup } from '../../dispatcher/index.js';
+import { BrokerQueues } from '../../job-queues/index.js';
 import {
   DeadLettersService,
   DispatchersService,
@@ -44,6 +45,7 @@ export class AdminServices {
     @Inject(TasksService) readonly tasks: TasksService,
     @Inject(SchedulesService) readonly schedules: SchedulesService,
     @Inject(DelayService) readonly delays: DelayService,
+    @Inject(BrokerQueues) readonly brokerQueues: BrokerQueues,
     @Inject(QueuesService) readonly queues: QueuesService,
     @Inject(QueueJobsService) readonly queueJobs: QueueJobsService,
     @Inject(QueueAttentionService) readonly queueAttention: QueueAttentionService,

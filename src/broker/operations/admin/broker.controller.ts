@@ -1,6 +1,13 @@
 import { Controller, Get, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
-import { type Overview, type OverviewProblem, pageByName, type Session } from '../../../admin-api/index.js';
+import {
+  type Overview,
+  type OverviewProblem,
+  pageByName,
+  type Session,
+  type TrimResult,
+} from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
+import { errorMessage } from '../../../core/index.js';
 import { AdminController } from './admin.controller.js';
 import { ADMIN_PATH } from './admin.services.js';
 import { HISTORY_QUERY, NOTHING, PAGE_QUERY } from './requests.js';
@@ -58,9 +65,15 @@ export class BrokerController extends AdminController {
   runRetention(@Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'admin', async (exchange) => {
       await exchange.body(NOTHING);
-      return exchange.audited({ act: 'retention.run', target: '', freesDisk: true }, () =>
-        this.services.retention.run(),
-      );
+      return exchange.audited({ act: 'retention.run', target: '', freesDisk: true }, async (): Promise<TrimResult> => {
+        const ofTopics = await this.services.retention.run();
+        try {
+          return { ...ofTopics, jobs: await this.services.brokerQueues.removeExpired() };
+        } catch (error) {
+          // An error response would hide what the topics have lost.
+          return { ...ofTopics, jobsProblem: errorMessage(error) };
+        }
+      });
     });
   }
 }

@@ -114,6 +114,19 @@ export {
   remove,
   removePendingChildren,
 } from './removal.js';
+export {
+  FINISHED_STATES,
+  listRetained,
+  MAX_EXPIRED_JOBS,
+  REMOVAL_OPTIONS,
+  removeExpired,
+  removesJobs,
+  type RetainedList,
+  type RetentionRule,
+  type RetentionRules,
+  selectExpired,
+  setRetention,
+} from './retention.js';
 export { nextJobIdOf, SCHEDULERS } from './scheduler-state.js';
 export {
   advanceScheduler,

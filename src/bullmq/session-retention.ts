@@ -1,0 +1,81 @@
+import type { WorkerOptions } from 'bullmq';
+import { inBackground } from '../common/async/index.js';
+import {
+  FINISHED_STATES,
+  type KeepRule,
+  REMOVAL_OPTIONS,
+  removesJobs,
+  type RetentionRule,
+  type RetentionRules,
+} from '../queues/model/index.js';
+import type { ConnectionSettings, Retention } from './connection.options.js';
+import { RetentionTimer, type SweepingClient } from './retention-timer.js';
+
+/** A worker that finishes jobs stores its rules again this often, because `obliterate` deletes them. */
+const RENEW_MS = 60_000;
+/** A worker with its own option spares the jobs that finish within this time. Each renewal extends it. */
+const SPARE_MS = 5 * RENEW_MS;
+
+export type WorkerRemoval = Pick<WorkerOptions, keyof Retention>;
+
+/** One BullMQ object's part in removing finished jobs on time. See docs/jobs/options.md. */
+export class SessionRetention {
+  readonly #rules: RetentionRules;
+  #timer: RetentionTimer | undefined;
+  #renewAt = 0;
+  #isStored = false;
+
+  /** @param worker the object's options, if it is a worker that takes jobs */
+  constructor(
+    private readonly client: SweepingClient,
+    private readonly settings: ConnectionSettings,
+    private readonly queue: string,
+    private readonly worker: WorkerRemoval | undefined,
+  ) {
+    const { removeOnComplete, removeOnFail } = settings.retention;
+    this.#rules = { completed: ruleOf(removeOnComplete), failed: ruleOf(removeOnFail) };
+  }
+
+  start(store: object): void {
+    // A token may allow only some queues. So a worker sweeps its own, and the broker all others.
+    const isOnBroker = 'url' in this.settings.location;
+    if (Object.values(this.#rules).some(removesJobs) && (!isOnBroker || this.worker !== undefined))
+      this.#timer = RetentionTimer.join(this.client, store, this.#rules, isOnBroker ? this.queue : undefined);
+    this.#renew();
+  }
+
+  stop(): void {
+    this.#timer?.leave(this.client);
+  }
+
+  onFinishing(option: keyof Retention): void {
+    this.#timer?.expectIn(this.settings.retention[option].age ?? Infinity);
+    this.#renew();
+  }
+
+  #renew(): void {
+    if (this.worker === undefined || Date.now() < this.#renewAt) return;
+    this.#renewAt = Date.now() + RENEW_MS;
+    // An owner from before 0.6.0 rejects the calls. Nothing is swept there, and the next renewal tries again.
+    inBackground(() => this.#store()).catch(() => undefined);
+  }
+
+  async #store(): Promise<void> {
+    const { upkeep } = this.client;
+    const own = FINISHED_STATES.filter((state) => (this.worker?.[REMOVAL_OPTIONS[state]] ?? null) !== null);
+    const rules = { ...this.#rules };
+    for (const state of own) rules[state] = { sparedUntil: Date.now() + SPARE_MS };
+    // A worker without any option has only to withdraw the rules of an earlier deploy.
+    const hasOptions = own.length > 0 || Object.values(rules).some(removesJobs);
+    if (hasOptions || (await upkeep('listRetained', this.queue)).length > 0)
+      await upkeep('setRetention', this.queue, rules);
+    if (!hasOptions) this.#renewAt = Infinity;
+    if (!this.#isStored) this.#timer?.expectIn(0);
+    this.#isStored = true;
+  }
+}
+
+/** As in BullMQ, a count of 0 removes the job that finishes, and no earlier one. */
+function ruleOf({ count, age }: KeepRule): RetentionRule {
+  return count === 0 ? {} : { count, age };
+}

@@ -1,0 +1,166 @@
+import type { Job, Position, QueueState, Transaction } from '../state/index.js';
+import { ALL_QUEUES } from './erasing.js';
+import { find, stateOfChild } from './flows.js';
+import { type JobView, withViewOrStandIn } from './job-view.js';
+import type { Finished } from './metrics.js';
+import { discard } from './removal.js';
+
+/*
+ * A connection's `removeOnComplete` and `removeOnFail`, applied while no job finishes. Workers store the rules in their
+ * queue, because only they know whether an option of their own replaces them. A job's own option is in its body, which
+ * a write cannot load. So a read selects the expired jobs, and a write removes them.
+ */
+
+const RETENTION = 'retention';
+export const FINISHED_STATES = ['completed', 'failed'] as const;
+export const REMOVAL_OPTIONS = { completed: 'removeOnComplete', failed: 'removeOnFail' } as const;
+/** The most jobs of one step. */
+export const MAX_EXPIRED_JOBS = 250;
+const STEP_BYTES = 1024 * 1024;
+const MS_PER_SECOND = 1_000;
+
+export type RetentionRule = {
+  readonly count?: number | undefined;
+  /** In seconds. */
+  readonly age?: number | undefined;
+  /** A worker with its own option may have finished the jobs up to this time, so they stay. */
+  readonly sparedUntil?: number | undefined;
+};
+export type RetentionRules = Readonly<Record<Finished, RetentionRule>>;
+
+/** The completed or the failed jobs of a queue that has a rule for them. */
+export interface RetainedList {
+  readonly queue: string;
+  readonly state: Finished;
+  readonly hasExpired: boolean;
+  /** The time until the next job reaches the age. */
+  readonly nextInMs: number | undefined;
+}
+
+export type ExpiredJob = readonly [id: string, seq: number];
+
+export interface ExpiredStep {
+  readonly jobs: readonly ExpiredJob[];
+  /** The last job that was looked at. Undefined if none was left. */
+  readonly last: Position | undefined;
+  readonly isDone: boolean;
+}
+
+export function removesJobs({ count, age }: RetentionRule): boolean {
+  return (count ?? age) !== undefined;
+}
+
+function storedRuleOf(queue: QueueState, state: Finished): RetentionRule {
+  return queue.note<RetentionRule>(RETENTION, state)?.value ?? {};
+}
+
+/** Writes only what has changed. Jobs that have been spared stay so. */
+export function setRetention(tx: Transaction, queue: QueueState, rules: RetentionRules): void {
+  for (const state of FINISHED_STATES) {
+    const stored = storedRuleOf(queue, state);
+    const { count, age } = rules[state];
+    const sparedUntil = Math.max(stored.sparedUntil ?? 0, rules[state].sparedUntil ?? 0) || undefined;
+    if (count !== stored.count || age !== stored.age || sparedUntil !== stored.sparedUntil)
+      tx.putNote(queue, RETENTION, state, { value: { count, age, sparedUntil } });
+  }
+}
+
+/** The stored rule may be from before a deploy, so a caller with rules of its own removes only what both remove. */
+function ruleOf(queue: QueueState, state: Finished, ofCaller: RetentionRules | undefined): RetentionRule {
+  const stored = storedRuleOf(queue, state);
+  if (ofCaller === undefined) return stored;
+  const { count, age } = ofCaller[state];
+  return { ...stored, count: laxerOf(stored.count, count), age: laxerOf(stored.age, age) };
+}
+
+function laxerOf(a: number | undefined, b: number | undefined): number | undefined {
+  return a === undefined || b === undefined ? undefined : Math.max(a, b);
+}
+
+function endOf(score: number): Position {
+  return { score, seq: Infinity };
+}
+
+/** The next jobs that exceed the rule's age or count. */
+function beyondRule(
+  tx: Transaction,
+  list: QueueState['lists'][Finished],
+  { count = Infinity, age = Infinity, sparedUntil = 0 }: RetentionRule,
+  after: Position | undefined,
+  maxCount: number,
+): Job[] {
+  const [newestExtra] = count < Infinity && list.size > count ? list.range(count, count, false) : [];
+  const isExtra = ({ score, seq }: Job): boolean =>
+    newestExtra !== undefined && (score - newestExtra.score || seq - newestExtra.seq) <= 0;
+  const start = after !== undefined && after.score > sparedUntil ? after : endOf(sparedUntil);
+  return list.after(start, maxCount).filter((job) => job.score <= tx.now - age * MS_PER_SECOND || isExtra(job));
+}
+
+/** @param given a queue, or {@link ALL_QUEUES} */
+export function listRetained(tx: Transaction, given: QueueState, ofCaller?: RetentionRules): RetainedList[] {
+  const found: RetainedList[] = [];
+  for (const queue of given.name === ALL_QUEUES ? tx.state.allQueues() : [given])
+    for (const state of FINISHED_STATES) {
+      const rule = ruleOf(queue, state, ofCaller);
+      if (!removesJobs(rule)) continue;
+      const list = queue.lists[state];
+      const hasExpired = beyondRule(tx, list, rule, undefined, 1).length > 0;
+      const expiredUntil = tx.now - (rule.age ?? 0) * MS_PER_SECOND;
+      const [next] = rule.age === undefined ? [] : list.after(endOf(expiredUntil), 1);
+      found.push({ queue: queue.name, state, hasExpired, nextInMs: next && next.score - expiredUntil });
+    }
+  return found;
+}
+
+/** Without its failed child, a parent would run as if nothing had failed. It may also read its other children. */
+function isNeededByParent(tx: Transaction, queue: QueueState, job: Job): boolean {
+  const parent = find(tx, job.details?.parent);
+  if (parent === undefined || parent.job.state === 'completed') return false;
+  return parent.job.state !== 'failed' || stateOfChild(parent, { queue, job }) === 'pending';
+}
+
+/** The view of a finished job has a deferred failure if its options could not be read. */
+function mayHaveOwnOption({ options, deferredFailure }: JobView, state: Finished): boolean {
+  return (options[REMOVAL_OPTIONS[state]] ?? deferredFailure) !== undefined;
+}
+
+/** One step of the search for the jobs that the rule removes. It may find none and still not be the last. */
+export function selectExpired(
+  tx: Transaction,
+  queue: QueueState,
+  state: Finished,
+  ofCaller?: RetentionRules,
+  after?: Position,
+): Promise<ExpiredStep> {
+  const page = beyondRule(tx, queue.lists[state], ruleOf(queue, state, ofCaller), after, MAX_EXPIRED_JOBS);
+  let last: Position | undefined;
+  let bytes = 0;
+  const candidates: Job[] = [];
+  for (const job of page) {
+    last = { score: job.score, seq: job.seq };
+    if (!isNeededByParent(tx, queue, job)) candidates.push(job);
+    for (const text of job.storedTexts()) bytes += text.bytes;
+    if (bytes >= STEP_BYTES) break;
+  }
+  const select = async (job: Job): Promise<ExpiredJob[]> =>
+    withViewOrStandIn(tx, job, (view): ExpiredJob[] => (mayHaveOwnOption(view, state) ? [] : [[job.key, job.seq]]));
+  const isDone = page.length < MAX_EXPIRED_JOBS && bytes < STEP_BYTES;
+  return Promise.all(candidates.map(select)).then((selected) => ({ jobs: selected.flat(), last, isDone }));
+}
+
+/** A job that has been retried or replaced since its selection has another `seq`. @returns how many were removed */
+export function removeExpired(
+  tx: Transaction,
+  queue: QueueState,
+  state: Finished,
+  jobs: readonly ExpiredJob[],
+): number {
+  let count = 0;
+  for (const [id, seq] of jobs) {
+    const job = queue.jobs.get(id);
+    if (job?.state !== state || job.seq !== seq || isNeededByParent(tx, queue, job)) continue;
+    discard(tx, queue, job);
+    count += 1;
+  }
+  return count;
+}

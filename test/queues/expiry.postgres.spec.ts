@@ -1,0 +1,96 @@
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { FlowProducer, type JobsOptions, Queue, Worker, type WorkerOptions } from 'bullmq';
+import { untilTrue } from '../support/until.js';
+import { CONNECTIONS, everyConnection } from './support/every-connection.js';
+
+const { keep, newStore } = everyConnection();
+afterEach(() => void jest.restoreAllMocks());
+
+const WEEK = 7 * 86_400;
+const RULES = { removeOnComplete: { age: 4 * WEEK }, removeOnFail: { age: WEEK } };
+const realNow = Date.now;
+
+/** As after a machine's sleep: the wall clock has moved, and the timers have not. */
+function sleepUntilWeek(weeks: number): void {
+  jest.spyOn(Date, 'now').mockImplementation(() => realNow() + weeks * WEEK * 1_000);
+}
+
+async function work({ name }: { name: string }): Promise<void> {
+  if (name === 'fails') throw new Error('no');
+}
+
+const failedIn = async (queue: Queue) => (await queue.getRanges(['failed'], 0, -1, true)).toSorted();
+const untilFailed = (queue: Queue, count: number) => untilTrue(async () => (await queue.getFailedCount()) === count);
+
+/** Returns when each job has failed. */
+async function failJobs(queue: Queue, options: WorkerOptions, jobs: JobsOptions[]): Promise<Worker> {
+  const before = await queue.getFailedCount();
+  await queue.addBulk(jobs.map((opts) => ({ name: 'fails', data: {}, opts })));
+  const worker = keep(new Worker(queue.name, work, { concurrency: 50, ...options }));
+  await untilFailed(queue, before + jobs.length);
+  return worker;
+}
+
+describe.each(CONNECTIONS)('the retention of a connection while no job finishes, with %s', (kind) => {
+  it('removes the expired jobs that it governs, and frees their ids', async () => {
+    const connect = await newStore(kind);
+    const queue = keep(new Queue('mail', connect(RULES)));
+    const own = [
+      { jobId: 'forever', removeOnFail: false },
+      { jobId: 'own', removeOnFail: { age: WEEK } },
+    ];
+    await failJobs(queue, connect(RULES), own);
+    const children = [{ name: 'fails', queueName: 'mail', opts: { jobId: 'child' } }];
+    const flow = await keep(new FlowProducer(connect())).add({ name: 'parent', queueName: 'reports', children });
+    await queue.add('completes', {});
+    await untilFailed(queue, 3);
+    await failJobs(
+      queue,
+      connect(RULES),
+      Array.from({ length: 300 }, (_, n) => ({ jobId: `order-${n}` })),
+    );
+
+    sleepUntilWeek(2);
+    await untilTrue(async () => (await queue.getFailedCount()) <= 3);
+    expect(await failedIn(queue)).toEqual(['child', 'forever', 'own']);
+    expect([await flow.job.getState(), await queue.getCompletedCount()]).toEqual(['waiting-children', 1]);
+
+    await queue.add('completes', {}, { jobId: 'order-0' });
+    await untilTrue(async () => (await queue.getCompletedCount()) === 2);
+    sleepUntilWeek(7);
+    await untilTrue(async () => (await queue.getCompletedCount()) === 0);
+  });
+});
+
+describe.each(['dir', 'postgres'] as const)('the retention of queues without a worker, with %s', (kind) => {
+  it("applies after a restart, unless a worker's option or a later deploy has replaced it", async () => {
+    const connect = await newStore(kind);
+    const deploys: Record<string, WorkerOptions[]> = {
+      'a-own': [{ ...connect(RULES), removeOnFail: { count: 10 } }, connect(RULES)],
+      'b-withdrawn': [connect(RULES), connect()],
+      'c-longer': [connect(RULES), connect({ removeOnFail: { age: 3 * WEEK } })],
+      'd-governed': [connect(), connect(RULES)],
+    };
+    for (const [name, workers] of Object.entries(deploys)) {
+      const queue = keep(new Queue(name, connect()));
+      for (const options of workers) await (await failJobs(queue, options, [{}])).close();
+      await queue.close();
+    }
+
+    sleepUntilWeek(2);
+    keep(new Queue('other', connect(RULES)));
+    const plain = connect();
+    const queues = Object.keys(deploys).map((name) => keep(new Queue(name, plain)));
+    await untilFailed(queues.at(-1), 0);
+    expect(await Promise.all(queues.map((queue) => queue.getFailedCount()))).toEqual([2, 2, 2, 0]);
+  });
+
+  it('applies a new count to the jobs that are there', async () => {
+    const connect = await newStore(kind);
+    const queue = keep(new Queue('mail', connect()));
+    await (await failJobs(queue, { ...connect(), concurrency: 1 }, [{ removeOnFail: false }, {}, {}, {}, {}])).close();
+    keep(new Worker('mail', work, connect({ removeOnFail: 2 })));
+    await untilFailed(queue, 3);
+    expect(await failedIn(queue)).toEqual(['1', '4', '5']);
+  });
+});
