@@ -126,7 +126,8 @@ class NoRedis {
 
   async connect(): Promise<never> {
     const cause = this.#isOfBullmq
-      ? 'by a BullMQ that does not know mmmq; keep one copy of BullMQ (see "npm ls bullmq"), and do not call ' +
+      ? 'by a Relay, or by a BullMQ that does not know mmmq. mmmq has no backend for a Relay, so give it a ' +
+        'connection of its own. Otherwise keep one copy of BullMQ (see "npm ls bullmq"), and do not call ' +
         'setDefaultBackendFactory after mmmqConnection'
       : "by code that passed a queue's opts.connection to ioredis, but these jobs are not in Redis; give that code " +
         'a Redis of its own, or turn it off (for the Workbench dashboard, set alerts: { enabled: false })';
