@@ -66,10 +66,9 @@ export class ListenerPipeline {
     const { wrapper, prototype, method, handler } = listener;
     Reflect.defineMetadata(PARAMETERS, CONTENT_PARAMETER, prototype.constructor, method);
     // A creator caches the parameters of a method, and the filter stage has none.
-    const [creator, filterCreator] = [
-      contextCreatorFor(wrapper.host?.token ?? '', this.modules, this.globals),
-      contextCreatorFor(wrapper.host?.token ?? '', this.modules, this.globals),
-    ];
+    const moduleToken = wrapper.host?.token ?? '';
+    const creator = contextCreatorFor(moduleToken, this.modules, this.globals);
+    const filterCreator = contextCreatorFor(moduleToken, this.modules, this.globals);
     const isFiltered = hasFilters(listener) || this.settings.globalEnhancers;
     return async (instance, content, context, contextId) => {
       const call = standIn(handler, method, (piped) => invoke(instance, method, [piped, context]));

@@ -34,7 +34,8 @@ export class DelayClock {
   /** The wall time. It follows a jump first, so the result can be compared with the index until the next await. */
   now(): number {
     const nowMs = this.clock.now();
-    const [beforeMs, originMs] = [this.#originMs, elapsedOriginOf(this.clock, nowMs)];
+    const beforeMs = this.#originMs;
+    const originMs = elapsedOriginOf(this.clock, nowMs);
     this.#originMs = originMs;
     if (!isClockJump(beforeMs, originMs)) return nowMs;
     const byMs = Math.round(originMs - beforeMs);
