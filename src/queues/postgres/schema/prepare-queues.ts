@@ -83,6 +83,7 @@ async function assertDistinctQueueIds(database: Database): Promise<void> {
   if (shared.length === 0) return;
   const schema = `"${database.options.schema}"`;
   const ids = shared.map(([id]) => id).join(', ');
+  const queues = shared.map(([, names]) => names).join(', ');
   const statements = [
     ...['job_rows', 'job_notes', 'job_groups'].map(
       (table) => `DELETE FROM ${schema}.${table} WHERE queue_id IN (${ids})`,
@@ -91,7 +92,7 @@ async function assertDistinctQueueIds(database: Database): Promise<void> {
   ];
   throw unusable(
     database,
-    `has queues that share an id, so each would run the other's jobs: ${shared.map(([, names]) => names).join(', ')}; ` +
+    `has queues that share an id, so each would run the other's jobs: ${queues}; ` +
       `stop all processes, and save these queues' jobs from the view ${schema}.queue_jobs to add them again later; ` +
       `then, to delete these queues with their jobs and schedulers, run: ${statements.join('; ')}`,
   );
