@@ -68,6 +68,15 @@ describe.each(SETUPS)('the inbox with %s, connected %s', (name, route) => {
     await client.query('TRUNCATE shop_order, mmmq_inbox.inbox_consumption, mmmq_inbox.inbox_hold');
   });
 
+  it('advances a sequence that is behind at startup', async () => {
+    const decide = `INSERT INTO mmmq_inbox.inbox_hold_decision (hold, decision, operator, reason)
+      VALUES ('{}', 'RELEASED_FOR_RETRY', 'operator', 'fixed')`;
+    await client.query(`${decide}; ALTER TABLE mmmq_inbox.inbox_hold_decision ALTER id RESTART`);
+    await (await inboxApplication({ transactions: library.transactions }, {})).close();
+
+    await expect(client.query(decide)).resolves.toMatchObject({ rowCount: 1 });
+  });
+
   async function expectAppliedByRedelivery(): Promise<void> {
     expect(await ordersIn(client)).toEqual([]);
     afterSave = () => undefined;
