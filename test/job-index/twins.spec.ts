@@ -38,7 +38,10 @@ describe('a store with an index', () => {
           const positions = await positionsOf(caller);
           const learning: Caller = (...each) =>
             caller(...each).then((result) => (store === plain && calls.learn(call, result), result));
-          const outcome = await outcomeOf(learning, call);
+          let outcome = await outcomeOf(learning, call);
+          // The stores keep the same events in different numbers of rows, so one may need more steps to delete them.
+          while (call[0] === 'obliterate' && outcome === false && store.store.state.find(call[1]).jobs.size === 0)
+            outcome = await outcomeOf(learning, call);
           const from = step % 23;
           const window = await caller('listIds', QUEUES[0], ['waiting', 'completed'], from, from + 2, step % 2 === 0);
           results.push({
