@@ -62,6 +62,7 @@ async function eraseThroughBroker(url: string, options: Options, { shell }: Surr
   await eraseRemovedJobs({ url: [url], token: await tokenOf(options, shell) });
   return [
     `Erased the data of removed jobs from ${new URL(url).origin}. Earlier backups still hold it.`,
+    `On PostgreSQL, dead rows, the WAL and replicas may too. ${WHAT_STAYS}`,
     "To erase deleted messages too, name the broker's data directory or database instead.",
   ];
 }
