@@ -11,7 +11,7 @@ import {
 import type { ConnectionSettings, Retention } from './connection.options.js';
 import { RetentionTimer, type SweepingClient } from './retention-timer.js';
 
-/** A worker that finishes jobs stores its rules again this often, because `obliterate` deletes them. */
+/** A worker that finishes jobs stores its rules again this often, as `obliterate` or another deploy changes them. */
 const RENEW_MS = 60_000;
 /** A worker with its own option spares the jobs that finish within this time. Each renewal extends it. */
 const SPARE_MS = 5 * RENEW_MS;
@@ -21,6 +21,7 @@ export type WorkerRemoval = Pick<WorkerOptions, keyof Retention>;
 /** One BullMQ object's part in removing finished jobs on time. See docs/jobs/options.md. */
 export class SessionRetention {
   readonly #rules: RetentionRules;
+  readonly #since = Date.now();
   #timer: RetentionTimer | undefined;
   #renewAt = 0;
   #isStored = false;
@@ -65,11 +66,11 @@ export class SessionRetention {
     const own = FINISHED_STATES.filter((state) => (this.worker?.[REMOVAL_OPTIONS[state]] ?? null) !== null);
     const rules = { ...this.#rules };
     for (const state of own) rules[state] = { sparedUntil: Date.now() + SPARE_MS };
-    // A worker without any option has only to withdraw the rules of an earlier deploy.
+    for (const state of FINISHED_STATES) rules[state] = { ...rules[state], since: this.#since };
+    // A worker without any option has only to withdraw the rules of another deploy.
     const hasOptions = own.length > 0 || Object.values(rules).some(removesJobs);
     if (hasOptions || (await upkeep('listRetained', this.queue)).length > 0)
       await upkeep('setRetention', this.queue, rules);
-    if (!hasOptions) this.#renewAt = Infinity;
     if (!this.#isStored) this.#timer?.expectIn(0);
     this.#isStored = true;
   }

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { FlowProducer, type JobsOptions, Queue, Worker, type WorkerOptions } from 'bullmq';
+import type { Session } from '../../src/bullmq/session.js';
 import { untilTrue } from '../support/until.js';
 import { CONNECTIONS, everyConnection } from './support/every-connection.js';
 
@@ -83,6 +84,44 @@ describe.each(['dir', 'postgres'] as const)('the retention of queues without a w
     const queues = Object.keys(deploys).map((name) => keep(new Queue(name, plain)));
     await untilFailed(queues.at(-1), 0);
     expect(await Promise.all(queues.map((queue) => queue.getFailedCount()))).toEqual([2, 2, 2, 0]);
+  });
+
+  it('keeps what the remaining worker keeps, after two deploys have overlapped', async () => {
+    const connect = await newStore(kind);
+    const longer = { removeOnFail: { age: 9 * WEEK } };
+    // The options of an earlier and a later worker, and which of them then finish a job.
+    const deploys = [
+      { name: 'a-longer', earlier: RULES, later: longer, finishing: ['earlier'] },
+      { name: 'b-withdrawn', earlier: RULES, later: {}, finishing: ['earlier'] },
+      { name: 'c-rolled-back', earlier: {}, later: RULES, finishing: ['earlier'] },
+      { name: 'd-shorter', earlier: longer, later: RULES, finishing: ['earlier', 'later'] },
+    ] as const;
+    let weeks = 0;
+    const queues: Queue[] = [];
+    for (const deploy of deploys) {
+      const queue = keep(new Queue(deploy.name, connect()));
+      const failJob = async (worker: Worker): Promise<Worker> => {
+        const upkeep = jest.spyOn((worker.getBackend() as unknown as { session: Session }).session, 'upkeep');
+        await queue.add('fails', {});
+        await (await worker.getNextJob('token')).moveToFailed(new Error('no'), 'token', false);
+        // The worker stores its options in the background.
+        for (const { value } of upkeep.mock.results) await value;
+        sleepUntilWeek((weeks += 0.01));
+        return worker;
+      };
+      const workers = {
+        earlier: await failJob(keep(new Worker(queue.name, null, connect(deploy.earlier)))),
+        later: await failJob(keep(new Worker(queue.name, null, connect(deploy.later)))),
+      };
+      for (const name of deploy.finishing) await failJob(workers[name]);
+      await Promise.all([workers.earlier.close(), workers.later.close()]);
+      queues.push(queue);
+    }
+
+    sleepUntilWeek(2);
+    keep(new Queue('other', connect(RULES)));
+    await untilFailed(queues.at(-1), 0);
+    expect(await Promise.all(queues.map((queue) => queue.getFailedCount()))).toEqual([3, 3, 3, 0]);
   });
 
   it('applies a new count to the jobs that are there', async () => {

@@ -119,6 +119,7 @@ const retentionRule = shape<RetentionRule>({
   count: optional(natural),
   age: optional(natural),
   sparedUntil: optional(time),
+  since: optional(time),
 });
 const retention = shape<RetentionRules>({ completed: retentionRule, failed: retentionRule });
 

@@ -25,6 +25,8 @@ export type RetentionRule = {
   readonly age?: number | undefined;
   /** A worker with its own option may have finished the jobs up to this time, so they stay. */
   readonly sparedUntil?: number | undefined;
+  /** When the worker started. In a stored rule, that is the newest worker that has changed it. */
+  readonly since?: number | undefined;
 };
 export type RetentionRules = Readonly<Record<Finished, RetentionRule>>;
 
@@ -54,14 +56,18 @@ function storedRuleOf(queue: QueueState, state: Finished): RetentionRule {
   return queue.note<RetentionRule>(RETENTION, state)?.value ?? {};
 }
 
-/** Writes only what has changed. Jobs that have been spared stay so. */
+/**
+ * Writes only what has changed. Jobs that have been spared stay so. An older worker can only relax the rule: either a
+ * deploy is about to replace it, or the newer worker has been rolled back.
+ */
 export function setRetention(tx: Transaction, queue: QueueState, rules: RetentionRules): void {
   for (const state of FINISHED_STATES) {
     const stored = storedRuleOf(queue, state);
-    const { count, age } = rules[state];
+    const isOlder = (rules[state].since ?? 0) < (stored.since ?? 0);
+    const { count, age, since } = isOlder ? ruleOf(queue, state, rules) : rules[state];
     const sparedUntil = Math.max(stored.sparedUntil ?? 0, rules[state].sparedUntil ?? 0) || undefined;
     if (count !== stored.count || age !== stored.age || sparedUntil !== stored.sparedUntil)
-      tx.putNote(queue, RETENTION, state, { value: { count, age, sparedUntil } });
+      tx.putNote(queue, RETENTION, state, { value: { count, age, sparedUntil, since } });
   }
 }
 
