@@ -100,7 +100,7 @@ export class InboxDatabase {
       if (MISSING_STATES.has(sqlState))
         throw new InboxDatabaseError(`the database has no inbox in schema ${this.schema}; ${migrate}`, { cause });
       if (sqlState !== SqlState.NO_PERMISSION) throw cause;
-      const grant = 'grant the role USAGE on the schema, and SELECT, INSERT, UPDATE and DELETE on its tables';
+      const grant = 'give the role the grants under "Tables" in docs/events/inbox.md';
       throw new InboxDatabaseError(`the inbox in schema ${this.schema} is not accessible; ${grant}`, { cause });
     });
     const missing = MIGRATION_NAMES.find((name) => !applied.some((row) => row.name === name));

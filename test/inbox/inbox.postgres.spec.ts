@@ -383,7 +383,7 @@ describe('startup', () => {
     const role = await server.createRole(url);
     await library.close();
     library = pgLibrary(role.url);
-    await expect(start(plain())).rejects.toThrow('grant the role USAGE on the schema');
+    await expect(start(plain())).rejects.toThrow('the grants under "Tables" in docs/events/inbox.md');
     await client.query(`${grantsOfGuide(role.name).always} GRANT ALL ON shop_order TO ${role.name}`);
     expect(await deliver(await start(plain()), { id: 'a' })).toEqual(ACK);
     const database = new InboxDatabase(library.transactions, 'mmmq_inbox');

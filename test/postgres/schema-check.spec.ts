@@ -182,7 +182,9 @@ describe('a sequence that is behind', () => {
   it('causes a warning if the role may not read it', async () => {
     await fillTo(1);
     const { url } = await roleWith();
-    await followAdvice((await repair(url))[0]);
+    const [warning] = await repair(url);
+    expect(warning).toContain('GRANT USAGE ON ALL SEQUENCES');
+    await followAdvice(warning);
     await repair(url);
 
     expect(await column(NEXT)).toEqual([2]);

@@ -165,8 +165,10 @@ export class SchemaCheck {
     );
   }
 
-  #remedy({ role }: FoundCounter): string {
-    return `as an administrator, run: GRANT USAGE, UPDATE ON ALL SEQUENCES IN SCHEMA ${this.#name} TO ${role}`;
+  #remedy({ role, mayRead }: FoundCounter): string {
+    // The check needs no UPDATE, with which a role could also set a sequence back.
+    const rights = mayRead ? 'USAGE, UPDATE' : 'USAGE';
+    return `as an administrator, run: GRANT ${rights} ON ALL SEQUENCES IN SCHEMA ${this.#name} TO ${role}`;
   }
 
   /** Reads the rows as JSON, which no library's type parsers alter. */
