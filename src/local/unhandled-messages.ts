@@ -21,7 +21,7 @@ const FIRST_CHECK_MS = 2_000;
 /** Topics examined between two turns of the event loop. */
 const TOPICS_PER_TURN = 2000;
 
-/** Finds stored messages that no running listener handles. It sends no request while every topic has its listeners. */
+/** Finds stored messages that no running listener handles. It reads nothing while every topic has its listeners. */
 @Injectable()
 export class UnhandledMessages implements UnhandledSource {
   readonly logger: SafeLogger = OF_LISTENERS.logger;
@@ -41,7 +41,7 @@ export class UnhandledMessages implements UnhandledSource {
   async find(): Promise<readonly Unhandled[]> {
     const dispatchers = this.supervisor.directory.all;
     const broadcasts = broadcastPatternsOf(this.endpoint, this.reports).map((pattern) => TopicPattern.of(pattern));
-    const matchers = [...dispatchers, ...broadcasts];
+    const onlyBroadcast: string[] = [];
     const unmatched: TopicQueue[] = [];
     let hasStoppedListener = false;
     for (const [index, topicQueue] of this.topicQueues.topicQueues().entries()) {
@@ -49,8 +49,12 @@ export class UnhandledMessages implements UnhandledSource {
       const { topic, firstOffset, nextOffset } = topicQueue;
       if (firstOffset === nextOffset) continue;
       hasStoppedListener ||= dispatchers.some((dispatcher) => dispatcher.isStoppedIn(topic));
-      if (!isDeadLetterTopic(topic) && !matchers.some((each) => each.matches(topic))) unmatched.push(topicQueue);
+      if (isDeadLetterTopic(topic) || dispatchers.some((each) => each.matches(topic))) continue;
+      if (broadcasts.some((each) => each.matches(topic))) onlyBroadcast.push(topic);
+      else unmatched.push(topicQueue);
     }
+    // A full disk must not hide the findings, and the next check tries again.
+    await this.supervisor.records.addBroadcastTopics(onlyBroadcast).catch(() => undefined);
     return [
       ...(hasStoppedListener ? await this.ofStoppedListeners() : []),
       ...(unmatched.length > 0 ? await this.inUnmatched(unmatched) : []),
@@ -69,16 +73,22 @@ export class UnhandledMessages implements UnhandledSource {
   }
 
   private async inUnmatched(topicQueues: readonly TopicQueue[]): Promise<Unhandled[]> {
-    const handledTo = new Map(this.supervisor.records.dismissedOffsets);
-    for (const { topic, nextOffset } of await this.engine.checkpoints())
+    const checkpoints = await this.engine.checkpoints();
+    const { dismissedOffsets, broadcastTopics } = this.supervisor.records;
+    const checkpointed = new Set(checkpoints.map(({ topic }) => topic));
+    const handledTo = new Map(dismissedOffsets);
+    for (const { topic, nextOffset } of checkpoints)
       handledTo.set(topic, Math.max(nextOffset, handledTo.get(topic) ?? 0));
     return topicQueues.flatMap(({ topic, firstOffset, nextOffset }) => {
+      // Nothing waits for a broadcast listener, because it gets only new messages when it returns.
+      if (broadcastTopics.has(topic) && !checkpointed.has(topic)) return [];
       const waiting = nextOffset - Math.max(firstOffset, handledTo.get(topic) ?? 0);
       if (waiting <= 0) return [];
       const text =
         `the topic ${topic} has no listener, with ${counted(waiting, 'message')} waiting. Add one, or after a ` +
         'rename, keep the old listener too until it has handled them. ' +
-        `To delete the topic's messages, run "mmmq topics purge ${topic}".`;
+        'Ignore this if the topic only keeps a history. ' +
+        `To delete all its messages, including handled ones, run "mmmq topics purge ${topic}".`;
       return [this.finding(topic, text)];
     });
   }

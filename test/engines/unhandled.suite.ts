@@ -153,6 +153,28 @@ export function describeUnhandled(newStore: () => Promise<{ dir: string } | { po
     expect([notices, warnings]).toEqual([[], []]);
   });
 
+  it('reports a delayed message once it is due', async () => {
+    const { app, untilWarned } = await start([]);
+    await app.get(Producer).produce('later', 1, { delayMs: 3_600_000 });
+    await app.get(Producer).produce('soon', 1, { delayMs: 200 });
+    await untilWarned();
+    expect(warnings).toEqual([expect.stringMatching(/soon has no listener, with 1 message.*including handled ones/)]);
+  });
+
+  it('is silent about the topic of a stopped broadcast listener, and records it once', async () => {
+    const web = await start([listener('cache', { broadcast: true })]);
+    const version = () => web.app.get(ENGINE).control.get('broadcast/topics').version;
+    await web.publish('cache');
+    const recorded = await web.check().then(version);
+    expect(await web.check().then(version)).toBe(recorded);
+    await web.close();
+
+    const worker = await start([]);
+    await worker.publish('cache', 'typo');
+    await worker.untilWarned();
+    expect(warnings).toEqual([expect.stringContaining('typo has no listener')]);
+  });
+
   it('names ten of many topics, and then pauses for an hour', async () => {
     const { publish, checkTwice } = await start([]);
     await publish(...Array.from({ length: 30 }, (_, index) => `tenant.${index}`));

@@ -21,6 +21,7 @@ export const TASK_NODE_PREFIX = 'job-node/';
 
 const FORGOTTEN_KEY = 'forgotten/checkpoints';
 const DISMISSED_KEY = 'forgotten/messages';
+const BROADCAST_KEY = 'broadcast/topics';
 
 interface DefinitionRecord {
   readonly definition: DispatcherDefinition;
@@ -65,6 +66,7 @@ type Offsets = ReadonlyMap<string, number>;
  * | `forget/<name>` | Everything about the dispatcher must be deleted. This record goes last. |
  * | `forgotten/checkpoints` | Put on shared logs before any checkpoint is forgotten. See {@link Directives.pass}. |
  * | `forgotten/messages` | Where topics ended when their last listener was forgotten. Only a warning depends on it. |
+ * | `broadcast/topics` | Topics that were seen with only broadcast listeners, for the same warning. |
  *
  * Other nodes write them too. A method that throws CONFLICT has lost a race: check the request again and repeat it.
  */
@@ -294,6 +296,17 @@ export class DispatcherRecords {
   async dismiss(offsets: Offsets): Promise<void> {
     const all = new Map([...this.dismissedOffsets, ...offsets]);
     await this.store.put(DISMISSED_KEY, [...all].slice(-MAX_TOPICS_PER_PART), { isOptional: true });
+  }
+
+  get broadcastTopics(): ReadonlySet<string> {
+    return new Set(this.store.get(BROADCAST_KEY)?.value as string[] | undefined);
+  }
+
+  /** A full record stays as it is. Otherwise an idle node with more topics would rewrite it at each call. */
+  async addBroadcastTopics(topics: readonly string[]): Promise<void> {
+    const known = this.broadcastTopics;
+    const all = [...new Set([...known, ...topics])].slice(0, MAX_TOPICS_PER_PART);
+    if (all.length > known.size) await this.store.put(BROADCAST_KEY, all, { isOptional: true });
   }
 
   async finishForget(name: string): Promise<void> {
