@@ -174,6 +174,22 @@ describe('the requests of an idle node', () => {
     await web.close();
   });
 
+  it('stay frequent with a listener whose topic does not exist yet', async () => {
+    const resting = await newProxy();
+    const waiting = await newProxy();
+    await open(resting.url, { leaseMs: 600_000, pollIntervalMs: 20 });
+    const { start } = await sharedApplication(run, await newDirectory());
+    const options = { engine: 'postgres', postgres: { url: waiting.url, schema, pollIntervalMs: 20 } };
+    const worker = await start('worker', { options, listeners: LISTENERS });
+    // Both poll often for a while after the start.
+    await until(async () => {
+      resting.roundTrips = waiting.roundTrips = 0;
+      await until(async () => resting.roundTrips >= 3);
+      return waiting.roundTrips >= 30;
+    });
+    await worker.close();
+  });
+
   it.each(['a dispatcher', 'a role', 'a broadcast'])('stay frequent with %s', async (work) => {
     const [resting, waiting] = [await newProxy(), await newProxy()];
     const options = { leaseMs: 600_000, pollIntervalMs: 20 };

@@ -102,7 +102,7 @@ export class DispatcherSupervisor {
   async start(own: readonly Dispatcher[], given: DispatcherRuntime): Promise<void> {
     const { records } = this;
     const runtime = this.withCurrentDirectives({ ...given, retries: this.retries, isolation: new Isolation() });
-    for (const dispatcher of own) dispatcher.attach(runtime, this.secrets);
+    for (const dispatcher of own) this.attach(dispatcher, runtime, this.secrets);
     const declared = this.isGuest ? [] : own;
     if (this.isGuest) this.idle = own;
     // A listener for each, so that a subclass that throws keeps no topic from the others.
@@ -304,6 +304,12 @@ export class DispatcherSupervisor {
     else if (isForgotten && !this.runTime.has(key)) await this.engine.forget(name);
   }
 
+  private attach(dispatcher: Dispatcher, runtime: DispatcherRuntime, secrets: Secrets): void {
+    dispatcher.attach(runtime, secrets);
+    // It joins the engine only with its first topic, and must notice that one quickly too.
+    if (!this.isGuest) this.engine.watchTopics?.();
+  }
+
   private startRunTime({ definition, secrets: stored, version }: StoredDefinition): void {
     const [settings] = dispatcherSettings([definition], 'a dispatcher added through the admin API');
     if (settings === undefined || this.runtime === undefined) throw new Error('the supervisor is not started');
@@ -315,7 +321,7 @@ export class DispatcherSupervisor {
     // A guest sends nothing, and need not know the application's secrets and allowed hosts.
     const block = this.isGuest ? undefined : problem;
     if (block !== undefined) logger.warn(`dispatcher ${settings.name} sends nothing: ${block}`);
-    dispatcher.attach(this.runtime, secrets);
+    this.attach(dispatcher, this.runtime, secrets);
     this.runTime.set(settings.name.toLowerCase(), { dispatcher, client, block, version });
     this.follow(dispatcher);
     if (!this.isAnnouncing) return;
