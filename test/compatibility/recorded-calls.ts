@@ -33,6 +33,16 @@ const parsed = ({ request, response }: Recorded) => ({
   response: JSON.parse(response) as { outcomes?: unknown[] },
 });
 
+/** A worker tries this operation of 0.6.0 by itself, and must go on when an older server rejects it. */
+const OPTIONAL_OPERATION = 'listRetained';
+
+/** A release runs no call of a request with an unknown operation, and names the calls that are at fault. */
+function rejectionOf({ calls = [] }: Request) {
+  const error = { code: 'MMMQ_INVALID_VALUE', message: 'the server does not know the operation' };
+  const rejected = calls.flatMap(([, name], index) => (name === OPTIONAL_OPERATION ? [[index, error]] : []));
+  return rejected.length === 0 ? undefined : { status: 400, error, rejected, outcomes: undefined };
+}
+
 /**
  * Responds to today's client as a release did. `unknown` collects the calls and fields that the release's client has
  * not sent, and `unsent` keeps the calls that today's has not.
@@ -48,6 +58,8 @@ export function recordedServer(exchanges: readonly Recorded[], others: readonly 
   const respond = (body: string): string => {
     const request = JSON.parse(body) as Request;
     unknown.push(...fieldsOf(request).filter((field) => !knownFields.has(field)));
+    const rejection = rejectionOf(request);
+    if (rejection !== undefined) return JSON.stringify({ ...recorded[0]?.response, ...rejection });
     // How calls are grouped into requests depends on timing, so each is looked up alone.
     const outcomes = request.calls?.map(([, ...call]) => {
       const index = unsent.findIndex((each) => each.call === JSON.stringify(call, sorted));
