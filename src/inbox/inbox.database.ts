@@ -112,7 +112,7 @@ export class InboxDatabase {
       schema: this.schema,
       select: async (text) => {
         const result = await this.transactions.run((_, query) => query(text, []));
-        return rowsOf<{ value: string }>(result)[0]?.value as string;
+        return rowsOf<{ json: string }>(result)[0]?.json as string;
       },
       failure: (problem) => new InboxDatabaseError(`the inbox database ${problem}`),
     });

@@ -131,7 +131,7 @@ async function checkSchema(set: MigrationSet, client: Client, schema: string): P
     { ...layout, counters },
     {
       schema,
-      select: async (text) => (await client.query<{ value: string }>(text)).rows[0]?.value as string,
+      select: async (text) => (await client.query<{ json: string }>(text)).rows[0]?.json as string,
       failure: (problem) => set.failure(`the ${subject} database ${problem}`),
     },
   );

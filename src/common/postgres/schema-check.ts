@@ -24,7 +24,7 @@ export interface SchemaLayout {
 
 export interface CheckedSchema {
   readonly schema: string;
-  /** Runs a SELECT, and returns the text in the column `value` of its only row. */
+  /** Runs a SELECT, and returns the text in the column `json` of its only row. The inbox declares no other. */
   select(text: string): Promise<string>;
   failure(problem: string): Error;
 }
@@ -173,7 +173,7 @@ export class SchemaCheck {
 
   /** Reads the rows as JSON, which no library's type parsers alter. */
   async #rows<Row>(query: string): Promise<Row[]> {
-    const text = `SELECT coalesce(json_agg(found), '[]')::text AS value FROM (${query}) found`;
+    const text = `SELECT coalesce(json_agg(found), '[]')::text AS json FROM (${query}) found`;
     return JSON.parse(await this.database.select(text)) as Row[];
   }
 }

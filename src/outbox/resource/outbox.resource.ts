@@ -97,7 +97,7 @@ export async function repairSequences(database: PostgresDatabase, warn: (message
 function schemaCheckOf(database: PostgresDatabase): SchemaCheck {
   return new SchemaCheck(OUTBOX_LAYOUT, {
     schema: database.schema,
-    select: async (text) => (await database.run<{ value: string }>({ name: text, text }))[0]?.value as string,
+    select: async (text) => (await database.run<{ json: string }>({ name: text, text }))[0]?.json as string,
     failure: (problem) => new OutboxDatabaseError(`the outbox database ${problem}`),
   });
 }
