@@ -1,9 +1,15 @@
 import { fork } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 const WORKER = join(import.meta.dirname, 'worker.mjs');
 /** A worker ends by itself, unless it is blocked. */
 const EXIT_LIMIT_MS = 30_000;
+
+/** Such a spec forces many full collections. Each takes seconds on the heap that earlier specs leave in a worker. */
+function measuresHeap(spec) {
+  return readFileSync(spec, 'utf8').includes('heapAfterCollection');
+}
 
 /** A process that runs one spec at a time. */
 class Worker {
@@ -72,7 +78,8 @@ export class WorkerPool {
   /** @returns Jest's result of the spec */
   async run({ path, context }, { node, nodeFlags, env }) {
     const kind = [node, ...nodeFlags].join(' ');
-    const worker = this.#takeIdle(kind) ?? new Worker(node, nodeFlags, env);
+    const used = measuresHeap(path) ? undefined : this.#takeIdle(kind);
+    const worker = used ?? new Worker(node, nodeFlags, env);
     const job = { path, config: context.config, globalConfig: this.#globalConfig, context: {} };
     const { result, error, heapBytes } = await worker.ask({ job, env, resolver: this.#resolver });
     if (worker.isAlive && heapBytes < this.#globalConfig.workerIdleMemoryLimit) this.#idle.set(worker, kind);
