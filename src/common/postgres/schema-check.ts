@@ -125,13 +125,13 @@ export class SchemaCheck {
 
   /** The rows are those of the statement's snapshot, and the sequence is read later. So a busy one is not behind. */
   #mayBeBehind(counter: FoundCounter): string {
-    const { table, column, sampledBy } = counter;
-    const highest =
+    const { table, column, rows = table, sampledBy } = counter;
+    const source =
       sampledBy === undefined
-        ? this.#highest(counter)
-        : `(SELECT max(${column}) FROM (
-            SELECT ${column} FROM ${this.#name}.${table} ORDER BY ${sampledBy} DESC LIMIT ${SAMPLE_ROWS}) sample)`;
-    return `${highest} > ${lastValueOf(counter)}`;
+        ? `${this.#name}.${rows}`
+        : `(SELECT ${column} FROM ${this.#name}.${table} ORDER BY ${sampledBy} DESC LIMIT ${SAMPLE_ROWS}) sample`;
+    // The bound keeps the index scan off deleted rows, of which an old transaction can keep any number.
+    return `(SELECT max(${column}) FROM ${source} WHERE ${column} > (SELECT ${lastValueOf(counter)})) IS NOT NULL`;
   }
 
   #highest({ table, column, rows = table }: Counter): string {
