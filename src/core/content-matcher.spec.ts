@@ -33,6 +33,14 @@ describe.each([true, false])('contentMatcher with ignoresCase: %s', (ignoresCase
     (text) => expect(matches(text)).toBe(false),
   );
 
+  it.each(['a\\u202eb', '"name": "a\\u202eb"', '{ "name": "a\\u202eb", "note": "\\"\\u007f\\n" }'])(
+    'finds invisible characters by the escapes that are shown for them: %s',
+    (text) => {
+      expect(matches(text, JSON.stringify({ name: 'a\u202eb', note: '"\u007f\n' }))).toBe(true);
+      expect(matches(text, JSON.stringify({ name: 'a\u202db', note: '"\u007f\n' }))).toBe(false);
+    },
+  );
+
   it('follows the option for case', () => {
     expect(matches('"ORDERID": 42')).toBe(ignoresCase);
     expect(matches('ZOË', '"Zo\\u00eb"')).toBe(ignoresCase);

@@ -15,16 +15,21 @@ export function contentMatcher(text: string, { ignoresCase }: { readonly ignores
     return ignoresCase ? tight.toLowerCase() : tight;
   };
   const escaped = JSON.stringify(text).slice(1, -1);
-  const wanted = comparable(text);
-  const wantedCompact = comparable(compactFragment(text));
+  // The console and the commands show an invisible character as an escape, whichever way it is stored.
+  const formsOf = (part: string): readonly string[] => [...new Set([part, decoded(part)])].map(comparable);
+  const compactText = compactFragment(text);
+  const wanted = formsOf(text);
+  const wantedCompact = formsOf(compactText);
+  const hasSpaceBetweenTokens = comparable(compactText) !== comparable(text);
+  const includesAny = (json: string, parts: readonly string[]): boolean => parts.some((part) => json.includes(part));
   // Some producers escape every character beyond ASCII, so the text may be there only once it is decoded.
-  const contains = (json: string, part: string): boolean =>
-    comparable(json).includes(part) || (json.includes('\\') && comparable(decoded(json)).includes(part));
+  const contains = (json: string, parts: readonly string[]): boolean =>
+    includesAny(comparable(json), parts) || (json.includes('\\') && includesAny(comparable(decoded(json)), parts));
 
   return (json) => {
     if (json.includes(text) || json.includes(escaped) || contains(json, wanted)) return true;
     // Compacting is slow, so only a text with further white space between its tokens pays for it.
-    return wantedCompact !== wanted && contains(compact(json, false), wantedCompact);
+    return hasSpaceBetweenTokens && contains(compact(json, false), wantedCompact);
   };
 }
 
