@@ -203,6 +203,18 @@ describe('mmmq publish', () => {
     expect(await run(`publish bad --file ${file}`)).toEqual(failure(2, 'field name at line 2, column 10;'));
   });
 
+  it.each([
+    ['publish --ndjson', '{"topic":"bad","content":{"名前":1,}}', 'the message is .* field name at column 34'],
+    ['publish --ndjson', '{"topic":"bad","content":1}\r{}', 'the message is .* after a CR; end each line with LF'],
+    ['publish bad --ndjson', '1\r2\r', 'the content is .* after a CR; end each line with LF'],
+  ])('locates the mistake in a line: %s with %j', async (args, line, reason) => {
+    expect(await run(args, { input: [`\n${line}\n`] })).toEqual({
+      code: 1,
+      output: 'Published 0 messages; 1 rejected.\n',
+      notes: expect.stringMatching(`^mmmq: line 2: ${reason}`),
+    });
+  });
+
   it('waits when its token is over its rate', async () => {
     const script = { env: { MMMQ_TOKEN: 'mmmq_limited' }, input: ['1\n'.repeat(20)] };
     expect(await ok('publish rated --ndjson --batch 5', script)).toBe('Published 20 messages.\n');

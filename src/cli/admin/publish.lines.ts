@@ -1,5 +1,6 @@
 import { Acknowledgement } from '../../core/index.js';
 import { ExitCode } from '../exit-code.js';
+import { type JsonMistake, jsonMistakeIn } from '../json-mistake.js';
 import type { Context } from './command-context.js';
 import { CommandError } from './command.error.js';
 import { amount, counted } from './human.js';
@@ -82,8 +83,7 @@ export class LinePublisher {
       return [{ number, bytes: bodyOf(this.topic, bytes, { ...options, id }) }];
     } catch (error) {
       if (!(error instanceof NotJsonError)) throw error;
-      const { rule, column } = error.mistake;
-      this.reject(number, `the content is not one JSON value: ${rule} at column ${column}`);
+      this.reject(number, `the content is not one JSON value: ${mistakeInLine(error.mistake)}`);
       return [];
     }
   }
@@ -130,12 +130,12 @@ export class LinePublisher {
   /** @returns the first failure that is not the fault of its line, so that later lines would probably fail too */
   private record(messages: readonly Line[], results: readonly Result[]): Result | undefined {
     let outage: Result | undefined;
-    for (const [index, { number }] of messages.entries()) {
+    for (const [index, { number, bytes }] of messages.entries()) {
       const result = results[index] ?? {};
       const { acknowledgement, status = 0 } = result;
       if (acknowledgement === Acknowledgement.ACK) this.published += 1;
       else if (status === 429 || status >= 500) outage ??= result;
-      else this.reject(number, detailOf(result));
+      else this.reject(number, syntaxProblemOf(bytes) ?? detailOf(result));
       if (outage === undefined) this.finishedLine = number;
     }
     return outage;
@@ -145,4 +145,14 @@ export class LinePublisher {
     this.rejected += 1;
     this.context.output.note(`mmmq: line ${line}: ${reason}`);
   }
+}
+
+/** The broker rejects a whole message with the offset of a byte, which no editor shows. */
+function syntaxProblemOf(message: Buffer): string | undefined {
+  const mistake = jsonMistakeIn(message);
+  return mistake && `the message is not one JSON value: ${mistakeInLine(mistake)}`;
+}
+
+function mistakeInLine({ rule, line, column }: JsonMistake): string {
+  return line === 1 ? `${rule} at column ${column}` : `${rule} after a CR; end each line with LF or CRLF`;
 }
