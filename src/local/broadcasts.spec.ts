@@ -202,6 +202,19 @@ describe('listen: false', () => {
     expect(warnings()).toMatch(/^nothing listens to the topic order.creatd,.*nearest pattern is order.created$/);
   });
 
+  it('causes no warning about its broadcast topics in a worker that has just started', async () => {
+    const [warnings, engine] = [logged('warn'), new MemoryEngine()];
+    await node(engine, [recording([])], { listen: false });
+    const worker = await node(engine.peer(), [recording([], 'order.created', {})]);
+    for (const topic of ['cache.a', 'order.creatd']) await publish(worker, topic, 1);
+    expect(warnings()).not.toContain('cache.a');
+    await until(() => engine.control.get(`report/${engine.id}`) !== undefined);
+    for (const topic of ['cache.a', 'order.creatd']) await publish(worker, topic, 2);
+    expect(warnings().match(/nothing listens to the topic [^,]+/g)).toEqual([
+      'nothing listens to the topic order.creatd',
+    ]);
+  });
+
   it('must be a boolean', () => {
     expect(() => LocalModule.forRoot({ listen: 'false' as never })).toThrow(/listen.*true or false/);
   });

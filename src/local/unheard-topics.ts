@@ -36,6 +36,11 @@ export class UnheardTopics implements ProducerObserver {
       ...broadcastPatternsOf(this.endpoint(), this.reports),
     ];
     if (patterns.some((pattern) => TopicPattern.of(pattern).matches(topic))) return;
+    if (this.reports.lacksReport) {
+      // That node may have a broadcast listener, so a later publish checks again.
+      this.checked.delete(topic);
+      return;
+    }
     this.warnings += 1;
     if (this.warnings > MAX_WARNINGS) return;
     const [nearest] = patterns

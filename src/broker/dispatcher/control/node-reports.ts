@@ -90,6 +90,11 @@ export class NodeReports {
     return this.self?.isJoining === true;
   }
 
+  /** Whether a node that was live at the last look has not reported. A guest waits until it finds another node. */
+  get lacksReport(): boolean {
+    return this.lastLook.others.some(({ id }) => this.engine.control.get(PREFIX + id) === undefined);
+  }
+
   /** @param describe returns a small JSON value */
   add(section: string, describe: () => unknown): void {
     this.sections.set(section, describe);
