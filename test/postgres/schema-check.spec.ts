@@ -10,6 +10,8 @@ import { InboxModule, migrateInbox, pgTransactions } from '../../src/inbox/index
 import { migrateOutbox } from '../../src/outbox/migrate.js';
 import { OutboxModule } from '../../src/outbox/outbox.module.js';
 import { OUTBOX_LAYOUT } from '../../src/outbox/resource/index.js';
+import { openPostgresQueues } from '../../src/queues/connection/postgres-queues.js';
+import { DEFAULT_LIMITS } from '../../src/queues/model/index.js';
 import { JOB_LAYOUT, JOB_MIGRATIONS } from '../../src/queues/postgres/schema/migrations.js';
 import { prepareQueues } from '../../src/queues/postgres/schema/prepare-queues.js';
 import { rejectionOf, shopApplications } from '../outbox/support/shop-application.js';
@@ -46,6 +48,18 @@ async function roleWith(...grants) {
   for (const grant of ['USAGE ON', 'ALL ON ALL TABLES IN', ...grants])
     await run(`GRANT ${grant} SCHEMA ${SCHEMA} TO ${role.name}`);
   return role;
+}
+
+/** Opens the topics and the job queues as a command does. */
+async function asGuest(url, work) {
+  const engine = postgresEngine({ ...postgresOptions(url, SCHEMA), isGuest: true });
+  await engine.open();
+  try {
+    const queues = await openPostgresQueues({ postgres: { url } }, SILENT, { isReadOnly: false });
+    await work(engine, queues).finally(() => queues.close());
+  } finally {
+    await engine.close();
+  }
 }
 
 async function createAllSchemas() {
@@ -207,6 +221,21 @@ describe('a sequence that is behind', () => {
     expect(await jobs()).toEqual(['a has a', 'b has b']);
   });
 
+  it('is repaired by a command that comes before any node, and stops none that may not repair it', async () => {
+    const node = await open();
+    await add(node, 'a');
+    await node.close();
+    const { url: limitedUrl } = await roleWith('SELECT ON ALL SEQUENCES IN');
+    await resetSequences();
+
+    await asGuest(limitedUrl, async (_, queues) => expect(await queues.clients()).toEqual([]));
+    await asGuest(shop().url, async (engine, queues) => {
+      await engine.create('b');
+      await queues.client({ limits: DEFAULT_LIMITS })('addJobs', 'b', [newJob('b', '0', { id: 'b' })]);
+    });
+    expect(await jobs()).toEqual(['a has a', 'b has b']);
+  });
+
   it('does not fail the next migration of the outbox', async () => {
     await resetSequences();
     expect(await migrateOutbox(shop().url, 'mmmq_outbox', { cdc: true })).toEqual(['0002_cdc']);
@@ -245,6 +274,7 @@ describe('missing tables', () => {
 
     await expect(updateWithMikroOrm({})).rejects.toThrow('drop schema');
     expect(await tables()).toEqual([]);
+    await expect(asGuest(shop().url, async () => undefined)).rejects.toThrow('is missing tables of mmmq');
     for (const schema of Object.keys(FEATURES)) await expectWorkingAdvice(schema);
   });
 

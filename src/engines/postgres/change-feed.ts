@@ -10,7 +10,7 @@ import { changeOf, PostgresControlStore } from './postgres.control-store.js';
 import { type LogContext, PostgresTopicLog } from './postgres.topic-log.js';
 import { type AppendCall, combineAppends } from './append-calls.js';
 import { RowLocks } from './row-locks.js';
-import { ENGINE_LAYOUT, schemaCheckOf } from './schema/index.js';
+import { ENGINE_LAYOUT, schemaCheckOf, tryToRepairSequences } from './schema/index.js';
 import { SharedTransactions } from './shared-transactions.js';
 import { StagedFloor } from './staged-floor.js';
 import type { StagedRows } from './staged-rows.js';
@@ -214,7 +214,7 @@ export class ChangeFeed implements LogContext {
     this.listener.serverChanged();
     const { incarnation, lost } = await compareHistory(this.database, [...this.logs.values()], this.control);
     if (lost !== undefined) this.lost(lost);
-    if (this.database.options.isGuest !== true) await this.repairSequences();
+    await this.repairSequences();
     this.checked = incarnation;
   }
 
@@ -222,13 +222,6 @@ export class ChangeFeed implements LogContext {
   private async repairSequences(): Promise<void> {
     const { database, logger } = this;
     const check = schemaCheckOf(database, ENGINE_LAYOUT, (text) => database.probe('poll', [{ text }]));
-    try {
-      await check.repairSequences((message) => logger.warn(message));
-    } catch (error) {
-      if (!(error instanceof MmmqError) || [ErrorCode.IO, ErrorCode.CLOSED].some((code) => code === error.code))
-        throw error;
-      // The role may not repair it. The primary keys reject a repeated id, so the node can go on.
-      logger.error(error.message);
-    }
+    await tryToRepairSequences(check, logger);
   }
 }

@@ -28,7 +28,14 @@ import { Lease, PostgresClaim } from './lease.js';
 import type { PostgresOptions } from './postgres.options.js';
 import { PostgresStaging } from './postgres.staging.js';
 import type { PostgresTopicLog } from './postgres.topic-log.js';
-import { inspectSchema, prepareSchema, unfinishedMigration } from './schema/index.js';
+import {
+  ENGINE_LAYOUT,
+  inspectSchema,
+  prepareSchema,
+  schemaCheckOf,
+  tryToRepairSequences,
+  unfinishedMigration,
+} from './schema/index.js';
 import { HAS_LEASE_SLOTS } from './session.js';
 import { SharedTransactions } from './shared-transactions.js';
 
@@ -77,6 +84,8 @@ export class PostgresEngine implements Engine {
     const { schema, isGuest = false } = database.options;
     try {
       await (isGuest ? inspectSchema(database) : prepareSchema(database, this.logger));
+      // After a move of the database, a command may create a topic before any node has started.
+      if (isGuest) await tryToRepairSequences(schemaCheckOf(database, ENGINE_LAYOUT), this.logger);
       const [row] = await database.query(`SELECT is_importing, ${HAS_LEASE_SLOTS} FROM cluster`);
       this.hasLeaseSlots = row?.[1] === 't';
       if (row?.[0] === 't') throw unfinishedMigration(database);

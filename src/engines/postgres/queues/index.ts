@@ -16,6 +16,7 @@ export {
   QUEUES,
   readAsGuest,
   schemaCheckOf,
+  tryToRepairSequences,
   unfinishedMigration,
   unusable,
 } from '../schema/index.js';

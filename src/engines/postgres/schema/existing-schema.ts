@@ -2,6 +2,7 @@ import { serverErrorOf, SqlState } from '../../../common/postgres/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../../../core/index.js';
 import type { Database } from '../database.js';
 import type { Row } from '../pipeline.js';
+import { ENGINE_LAYOUT, schemaCheckOf } from './layout.js';
 import { unusable, VERSION } from './prepare-schema.js';
 
 /** What a guest finds in an application's schema. */
@@ -37,6 +38,7 @@ export async function inspectSchema(database: Database): Promise<ExistingSchema>
   });
   const found = schemas.find(([name]) => name === schema);
   if (found === undefined) {
+    await schemaCheckOf(database, ENGINE_LAYOUT).assertHasTables();
     const remedy =
       schemas.length === 0
         ? 'check the URL, or start the application once'

@@ -1,6 +1,6 @@
 import { SchemaCheck, type SchemaLayout } from '../../../common/postgres/index.js';
-import { settingsError } from '../../../core/index.js';
-import type { Database } from '../database.js';
+import { ErrorCode, MmmqError, settingsError } from '../../../core/index.js';
+import type { Database, EngineLogger } from '../database.js';
 import type { Row } from '../pipeline.js';
 
 export const TABLES = ['cluster', 'topics', 'heads', 'messages', 'staged', 'control', 'nodes', 'claims'];
@@ -25,4 +25,15 @@ export function schemaCheckOf(
     select: async (text) => (await query(text))[0]?.[0] as string,
     failure: (problem) => settingsError(`${database.name} ${problem}`),
   });
+}
+
+/** Only logs it if the role may not repair a sequence. The primary keys reject a repeated id, so work can go on. */
+export async function tryToRepairSequences(check: SchemaCheck, logger: EngineLogger): Promise<void> {
+  try {
+    await check.repairSequences((message) => logger.warn(message));
+  } catch (error) {
+    if (!(error instanceof MmmqError) || [ErrorCode.IO, ErrorCode.CLOSED].some((code) => code === error.code))
+      throw error;
+    logger.error(error.message);
+  }
 }

@@ -11,6 +11,7 @@ import {
   prepareSchema,
   type Row,
   schemaCheckOf,
+  tryToRepairSequences,
   unfinishedMigration,
   unusable,
 } from '../../../engines/postgres/queues/index.js';
@@ -35,6 +36,7 @@ export async function prepareQueues(
   const { schema, isGuest } = database.options;
   if (isGuest === true) {
     await assertHasQueues(database, requiredOf(migrations));
+    await repairJobSequences(database, logger);
     return false;
   }
   const user = await prepareSchema(database, logger, true);
@@ -71,8 +73,9 @@ export async function repairJobSequences(
   logger: EngineLogger,
   query?: (text: string) => Promise<Row[]>,
 ): Promise<void> {
-  if (database.options.isGuest === true) return;
-  await schemaCheckOf(database, JOB_LAYOUT, query).repairSequences((message) => logger.warn(message));
+  const check = schemaCheckOf(database, JOB_LAYOUT, query);
+  if (database.options.isGuest === true) await tryToRepairSequences(check, logger);
+  else await check.repairSequences((message) => logger.warn(message));
 }
 
 /** Without migration 0010, two queues could get one id. A job has only that id, so nothing can separate their jobs. */
