@@ -72,12 +72,13 @@ export class SchemaCheck {
     const { schema } = this.database;
     // A rename keeps whatever is left, and the oid makes the new name unique.
     const rename = `ALTER SCHEMA ${this.#name} RENAME TO mmmq_damaged_${missing[0].oid}`;
+    const setAside = `stop all processes, make the ORM ignore the new name too, and run: ${rename}`;
     throw this.database.failure(
       `is missing tables of mmmq in schema ${schema} (${missing.map(({ name }) => name).join(', ')}); ` +
         'if an ORM has dropped them, make it ignore this schema (see "Schema tools of ORMs" in ' +
         'docs/operations/postgres.md); to get the data back, restore the whole schema from a backup; ' +
         'to start empty instead, as on a new database, configure another schema' +
-        (schema === 'public' ? '' : `, or, if nothing else uses this one, stop all processes and run: ${rename}`),
+        (schema === 'public' ? '' : `, or, if nothing else uses this one, ${setAside}`),
     );
   }
 
