@@ -57,6 +57,12 @@ export const PARTS: readonly Part[] = WORKLOADS.flatMap(({ name }) =>
   PART_NAMES.filter((part) => part !== 'repair' || REPAIRED.includes(name)).map((part) => ({ workload: name, part })),
 );
 
+/**
+ * Their recovery indexes over a hundred entries, and each further crash can leave one more of them indexed. Crashing
+ * all those startups at every step would take hours. The workloads with small limits do so for a few entries.
+ */
+const LONG_RECOVERIES = ['sixty-four producers, one topic, deferred index', 'files allocated ahead, deferred index'];
+
 export interface PartRun {
   /** Updated while the part runs. */
   readonly report: SweepReport;
@@ -98,7 +104,8 @@ export function partRun(
   }
   // Every error leaves a different state, so exercising the broker one way is enough.
   const exercisesBothWays = extent.crashes.exercisesBothWays && part !== 'errors';
-  const sweep = new Sweep(workload, { ...extent.crashes, exercisesBothWays, seed, isBailing });
+  const crashesOnlyFirstStart = extent === EVERYTHING && LONG_RECOVERIES.includes(name);
+  const sweep = new Sweep(workload, { ...extent.crashes, exercisesBothWays, crashesOnlyFirstStart, seed, isBailing });
   return {
     report: sweep.report,
     run: async () => {

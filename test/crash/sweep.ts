@@ -45,6 +45,8 @@ export interface SweepOptions extends CrashImageOptions {
   readonly errorInStartShare: number;
   /** Fraction of the startup steps to crash. */
   readonly stepInStartShare: number;
+  /** The startup that follows a crashed startup is checked, but is not crashed again. */
+  readonly crashesOnlyFirstStart?: boolean;
   /** Number of steps to crash in each run with an error. */
   readonly crashesPerError: number;
   /** Exercises the recovered broker both with and without a new topic, instead of only one way. */
@@ -270,10 +272,11 @@ export class Sweep {
       const options = next === point ? this.options : this.startupImageOptions;
       if (this.hasStoppedEarly || !this.isNew(this.seenPoints, next)) continue;
       if (next !== point && !this.isChosen(this.options.stepInStartShare)) continue;
-      left.push(...(await this.recover({ at: `${at}, killed`, state, oracle })));
+      const later = next !== point && this.options.crashesOnlyFirstStart === true ? [] : left;
+      later.push(...(await this.recover({ at: `${at}, killed`, state, oracle })));
       for (const image of crashImages(withoutOwnPending(state), this.random, options, this.isNewImage(oracle))) {
         if (isOver()) return;
-        left.push(...(await this.recover({ at: `${at}, image: ${image.name}`, state: image.state, oracle })));
+        later.push(...(await this.recover({ at: `${at}, image: ${image.name}`, state: image.state, oracle })));
       }
     }
   }
