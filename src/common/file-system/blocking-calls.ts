@@ -1,5 +1,6 @@
 import * as fs from 'node:fs';
 import { setImmediate } from 'node:timers';
+import { closesSocketsTwice } from '../packaging/index.js';
 
 const NAMES = [
   'fchmod',
@@ -22,7 +23,12 @@ const NAMES = [
 type Calls = Pick<typeof fs, (typeof NAMES)[number]>;
 
 /** The callback functions of `node:fs` that this thread uses. */
-export let calls: Calls = fs;
+export let calls: Calls = defaultCalls();
+
+/** If sockets are closed twice, only the thread that closes them can open a file or directory safely. */
+export function defaultCalls(versions: Partial<Record<string, string>> = process.versions): Calls {
+  return closesSocketsTwice(versions) ? withBlocking(['open', 'readdir']) : fs;
+}
 
 /**
  * Makes every `NodeFileSystem` of this thread block instead of using the thread pool. All threads of a process share
@@ -31,11 +37,15 @@ export let calls: Calls = fs;
  * @param except the calls that stay in the pool
  */
 export function avoidThreadPool(except: readonly (keyof Calls)[] = []): void {
-  const blocking = NAMES.map((name) => [
+  calls = withBlocking(NAMES.filter((name) => !except.includes(name)));
+}
+
+function withBlocking(names: readonly (keyof Calls)[]): Calls {
+  const entries = NAMES.map((name) => [
     name,
-    except.includes(name) ? fs[name] : withCallback(fs[`${name}Sync`] as (...args: unknown[]) => unknown),
+    names.includes(name) ? withCallback(fs[`${name}Sync`] as (...args: unknown[]) => unknown) : fs[name],
   ]);
-  calls = Object.fromEntries(blocking) as Calls;
+  return Object.fromEntries(entries) as Calls;
 }
 
 /** The callback runs in a later turn, so that a long series of calls lets sockets and timers run. */

@@ -3,4 +3,4 @@ export { installedRequire } from './installed-packages.js';
 export { codeFile, packageFile } from './package-files.js';
 export { readPackageFolder } from './package-folder.js';
 export { checkPeerVersion } from './peer-versions.js';
-export { isEarlyBun } from './runtime.js';
+export { closesSocketsTwice, isEarlyBun } from './runtime.js';

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { areTimersFake } from '../../common/async/index.js';
-import { isEarlyBun } from '../../common/packaging/index.js';
+import { closesSocketsTwice, isEarlyBun } from '../../common/packaging/index.js';
 import { errorMessage, type QueueLogger } from '../../core/index.js';
 import type { TopicsThreads } from '../../engines/directory/index.js';
 import type { FileEngineOptions } from '../../engines/file/index.js';
@@ -54,6 +54,10 @@ export class OwnerThreads {
     if (areTimersFake()) return undefined;
     if (isEarlyBun()) {
       this.#cannotStart('this Bun may crash when one ends', 'use Bun 1.5 or later');
+      return undefined;
+    }
+    if (closesSocketsTwice()) {
+      this.#cannotStart("Deno may close that thread's files", 'use Node or Bun');
       return undefined;
     }
     try {

@@ -6,18 +6,19 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
+import { PassThrough } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const WAIT_MS = 90_000;
 const RUNTIME_FLAGS = process.versions.deno === undefined ? process.execArgv : ['run', '-A'];
-const HAS_THREAD = !/^1\.[0-4]\./.test(process.versions.bun ?? '');
+const HAS_THREAD = process.versions.deno === undefined && !/^1\.[0-4]\./.test(process.versions.bun ?? '');
 /** A busy machine makes a takeover slow enough to be logged. */
-const EXPECTED_WARNINGS = /.*(waiting for the job queues|use Bun 1\.5 or later).*\n/g;
+const EXPECTED_WARNINGS = /.*(waiting for the job queues|use Bun 1\.5 or later|Deno may close).*\n/g;
 const APPLICATIONS = { addons: '.', bare: 'bare' };
 const scratch = resolve(fs.mkdtempSync('run-'));
 const dir = join(scratch, 'data');
 const children = [];
-/** What the members wrote to standard error. A warning there fails the scenario. */
+/** What the members have logged. An unexpected warning fails the scenario. */
 let warnings = '';
 
 function start(script, words, env = {}) {
@@ -36,7 +37,12 @@ async function until(what, condition) {
 function member(kind, directory = dir) {
   const { child, exited, kill } = start(join(APPLICATIONS[kind], 'member.mjs'), [directory]);
   child.stderr.on('data', (text) => (warnings += text));
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  const answers = new PassThrough({ objectMode: true });
+  // Nest's logger writes its warnings to standard output.
+  createInterface({ input: child.stdout })
+    .on('line', (line) => (line.startsWith('{') ? answers.write(line) : (warnings += `${line}\n`)))
+    .on('close', () => answers.end());
+  const lines = answers[Symbol.asyncIterator]();
   async function answer() {
     const { value } = await lines.next();
     assert.ok(value, `a member has ended: ${warnings}`);
@@ -133,6 +139,7 @@ const SCENARIOS = {
       await owner.completes(before + 5);
       // Only a store that has moved to its thread can serve now.
       if (HAS_THREAD) await owner.block();
+      else await until('a warning that there is no thread', () => /cannot move .* to a thread/.test(warnings));
       await other.ask('add', 5);
       await other.completes(before + 10);
       await owner.kill();
