@@ -249,6 +249,8 @@ const SCENARIOS = {
     await first.kill();
     assert.equal((await second.ask('counts')).waiting, 130_001);
     await second.close();
+    // Only the move completes the index before the kill.
+    if (!HAS_THREAD) warnings = warnings.replace(/.*rebuilding the index .* it is incomplete.*\n/, '');
     assert.equal(/Removed the index/.test(await mmmq('addons', 0, 'repair', dir, '--write')), hasSqlite);
   },
 };
