@@ -285,4 +285,12 @@ describe('missing tables', () => {
       await expectWorkingAdvice(schema, `${table})`);
     }
   });
+
+  it.each(['messages', 'cluster', 'job_store', 'job_notes'])('are named by a command if %s is gone', async (table) => {
+    await run(`DROP TABLE ${SCHEMA}.${table} CASCADE`);
+
+    await expect(asGuest(shop().url, async () => undefined)).rejects.toThrow(
+      `is missing tables of mmmq in schema ${SCHEMA} (${table})`,
+    );
+  });
 });

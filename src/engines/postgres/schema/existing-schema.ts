@@ -36,9 +36,9 @@ export async function inspectSchema(database: Database): Promise<ExistingSchema>
       : 'check the URL, and that the server is running and accepts this user';
     throw new MmmqError(ErrorCode.IO, `${reason}; ${remedy}`, { cause: error });
   });
+  await schemaCheckOf(database, ENGINE_LAYOUT).assertHasTables();
   const found = schemas.find(([name]) => name === schema);
   if (found === undefined) {
-    await schemaCheckOf(database, ENGINE_LAYOUT).assertHasTables();
     const remedy =
       schemas.length === 0
         ? 'check the URL, or start the application once'

@@ -4,7 +4,9 @@ import {
   inspectSchema,
   type Migration,
   readAsGuest,
+  schemaCheckOf,
 } from '../../../engines/postgres/queues/index.js';
+import { JOB_LAYOUT } from './migrations.js';
 
 /**
  * Checks, without changing anything, that an application has stored job queues in this version's format. A guest, such
@@ -15,6 +17,7 @@ import {
 export async function assertHasQueues(database: Database, migrations: readonly Migration[]): Promise<void> {
   const { schema } = database.options;
   const { versions, hasQueues } = await inspectSchema(database);
+  await schemaCheckOf(database, JOB_LAYOUT).assertHasTables();
   if (!hasQueues)
     throw guestRefusal(database, `has no job queues in schema ${schema}; let the application use a queue first`);
   const isCurrent = migrations.every(({ version }) => versions.includes(version));
