@@ -6,7 +6,9 @@ import { REPOSITORY } from '../package/installed-package.js';
 import { applications } from './support/applications.js';
 import { run } from './support/programs.js';
 
-const README = readFileSync(join(REPOSITORY, 'README.md'), 'utf8').replaceAll(/ +# .*/g, '');
+const withoutComments = (page: string) => readFileSync(join(REPOSITORY, page), 'utf8').replaceAll(/ +# .*/g, '');
+const README = withoutComments('README.md');
+const LINES = [README, withoutComments('docs/reference/compatibility.md')].flatMap((page) => page.split('\n'));
 const { devDependencies: TESTED } = JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8'));
 const tested = (...names: string[]) => Object.fromEntries(names.map((name) => [name, TESTED[name]]));
 const TIMEOUT_MS = 600_000;
@@ -35,10 +37,10 @@ const NEST_APPLICATION = {
     await app.get(Producer).produce('order.created', { id: 7 });`,
 };
 
-/** The words of the README's first line that starts like this. */
+/** The words of the first line that starts like this, in the README or else on the page on compatibility. */
 function documented(start: string): string[] {
-  const line = README.split('\n').find((each) => each.startsWith(start));
-  if (line === undefined) throw new Error(`README.md has no line that starts with "${start}"`);
+  const line = LINES.find((each) => each.startsWith(start));
+  if (line === undefined) throw new Error(`the docs have no line that starts with "${start}"`);
   return line.split(' ');
 }
 
@@ -89,7 +91,7 @@ describe.each([
   }
 
   it(
-    "runs the README's example after the README's command",
+    "runs the README's example after the documented command",
     async () => {
       const cwd = await application.empty({ 'main.ts': /```ts\n(.*?)```/s.exec(README)[1] });
       await install(cwd, documented(add.join(' ')));
