@@ -288,6 +288,20 @@ describe.each<RandomCall>([
   });
 });
 
+// A drain begins with the last waiting job, so it never comes to a job that is added behind that one.
+it.each([{ isLifo: true }, { delay: 1e9 }, { priority: 1 }])(
+  'a long drain spares a job with %j that is added between its steps',
+  async (options) => {
+    const store = await open();
+    await addMany(store);
+    const draining = store.call('drain', QUEUE, true);
+    const [id] = await add(store, options);
+    expect(store.store.state.jobCount).toBeGreaterThan(ROWS / 2);
+    await draining;
+    expect(rowsOf(store)).toEqual([id]);
+  },
+);
+
 describe('removals in queues that share flows', () => {
   it('end if each of two cleans reaches the queue of the other', async () => {
     const { call } = await open();
