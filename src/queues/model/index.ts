@@ -17,6 +17,7 @@ export {
   ALL_QUEUES,
   type Attempt,
   type AttemptOutcome,
+  bodyWithoutData,
   type CancelResult,
   CHILD_STATES,
   childKeyOf,

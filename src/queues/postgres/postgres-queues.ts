@@ -37,6 +37,7 @@ import { DEFERRABLE, Intake } from './intake.js';
 import { JobDatabase } from './job-database.js';
 import { NodeRegistry } from './node-registry.js';
 import { QueueWatch } from './queue-watch.js';
+import { eraseReplacedData } from './replaced-data.js';
 import { type Call, Replayed } from './rule-run.js';
 
 /** The most jobs that one step of `clean` looks at. */
@@ -224,10 +225,11 @@ export class PostgresQueues implements QueueAccess {
     return false;
   }
 
-  /** A removal deletes a job's rows, so only the events still have its content. */
+  /** A removal deletes a job's rows, so only the events still have its content. Replaced data is in live rows. */
   async #eraseRemoved(): Promise<true> {
     await this.#database.identity();
-    for (const [name, lastSeq] of await this.#database.database.query('SELECT name, seq FROM job_all_heads()')) {
+    const { database } = this.#database;
+    for (const [id, name, lastSeq] of await database.query('SELECT id, name, seq FROM job_all_heads()')) {
       const queue = JSON.parse(name as string) as string;
       const run = async <Result>(rule: Rule<Result>, isReading: boolean): Promise<Result> => {
         if (this.#closing !== undefined) throw new MmmqError(ErrorCode.CLOSED, 'the job queues are closed');
@@ -242,6 +244,7 @@ export class PostgresQueues implements QueueAccess {
         return (await this.#submit(call, batcherNameOf(queue, isReading), isReading)) as Result;
       };
       await eraseQueueEvents(run, Number(lastSeq), Infinity);
+      await eraseReplacedData(database, id as string, (rule) => run(rule, false));
     }
     return true;
   }

@@ -1,4 +1,4 @@
-import { JobRow, type Loaded, type Row, textOf } from '../model/index.js';
+import { bodyWithoutData, JobRow, type Loaded, type Row, textOf } from '../model/index.js';
 
 /**
  * `updateData` cannot read a job's body, so the first data stays in it. A compaction reads the body, and leaves that
@@ -9,6 +9,6 @@ import { JobRow, type Loaded, type Row, textOf } from '../model/index.js';
 export function withoutReplacedData(copy: Row, row: Row, loaded: ReadonlyMap<number, Loaded>): Row {
   if (!(copy instanceof JobRow && row instanceof JobRow) || row.details?.data === undefined) return copy;
   const body = typeof row.body === 'string' ? row.body : loaded.get(row.body.offset);
-  if (typeof body === 'string') copy.body = textOf(`${body.slice(0, body.indexOf('\n'))}\n{}`);
+  if (typeof body === 'string') copy.body = textOf(bodyWithoutData(body));
   return copy;
 }

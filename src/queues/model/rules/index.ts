@@ -77,7 +77,7 @@ export {
   listImported,
 } from './importing.js';
 export { skipLostIds } from './job-ids.js';
-export { GONE, type JobView, viewOfLoaded } from './job-view.js';
+export { bodyWithoutData, GONE, type JobView, viewOfLoaded } from './job-view.js';
 export { getMetrics } from './metrics.js';
 export {
   ACTIVITY,

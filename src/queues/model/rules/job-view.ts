@@ -46,6 +46,11 @@ export function bodyOf(name: string, options: object, data: string): string {
   return `${JSON.stringify([name, options])}\n${data}`;
 }
 
+/** The body of a job whose data `updateData` has replaced, without the first data. */
+export function bodyWithoutData(body: string): string {
+  return `${body.slice(0, body.indexOf('\n'))}\n{}`;
+}
+
 export function orUndefined(loaded: Loaded | undefined): string | undefined {
   return typeof loaded === 'string' ? loaded : undefined;
 }
