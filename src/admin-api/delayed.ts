@@ -1,6 +1,8 @@
 export interface DelayedQuery {
   readonly topic?: string | undefined;
   readonly id?: string | undefined;
+  /** Only messages whose stored JSON contains this text, ignoring case. The search reads every pending message. */
+  readonly text?: string | undefined;
   /** Maximum number of items, from 1 to 1000. Default 100. */
   readonly limit?: number | undefined;
 }

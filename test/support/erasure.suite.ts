@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { expect, it } from '@jest/globals';
-import { Queue } from 'bullmq';
+import { Queue, Worker } from 'bullmq';
 import { mmmqConnection } from '../../src/bullmq/index.js';
 import { nodeProcesses } from './node-process.js';
 import { mmmq as runCommand } from './recording-terminal.js';
@@ -65,6 +65,8 @@ export function describeErasure(newStore: () => Promise<Store>): void {
       await mmmq('queues remove named --state waiting --all');
       await withQueue('named', (queue) => queue.trimEvents(0));
       await mmmq('schedules delete own');
+      const reminders = JSON.parse(await mmmq('delayed list --text alice --json')).items;
+      expect(reminders).toMatchObject([{ id: 'alice-reminder' }]);
       await mmmq('delayed cancel mailer.a alice-reminder');
       for (const topic of ['mailer.a', 'rejecter.a', 'keyed.a', 'ordered.a', 'dlq.rejecter', 'dlq.reporter'])
         await mmmq(`topics purge ${topic}`);
@@ -89,6 +91,44 @@ export function describeErasure(newStore: () => Promise<Store>): void {
         await shop.printed(new RegExp(`mailed customer ${accepted.length + 1}\n`));
         expect(shop.output.match(/(?<=mailed customer )\d+/g)?.slice(0, accepted.length)).toEqual(accepted);
         await shop.end('SIGKILL');
+      }
+      await checkIntegrity();
+    },
+    TIMEOUT_MS,
+  );
+
+  it(
+    'erases the first data of jobs that stay, once updateData has replaced it',
+    async () => {
+      const { place, flags, contents, checkIntegrity } = await newStore();
+      const connection = mmmqConnection(place);
+      const queue = new Queue('mail', { connection });
+      const worker = new Worker('mail', null, { connection, lockDuration: TIMEOUT_MS });
+      try {
+        const ids = ['a-active', 'm-long', 'x'.repeat(500), 'z-last'];
+        const jobs = [];
+        for (const jobId of ids) {
+          const to = 'alice'.padEnd(jobId === 'm-long' ? 2e5 : 0, 'é');
+          jobs.push(await queue.add(`to ${jobId[0]}`, { to }, { jobId, attempts: 3 }));
+        }
+        const active = await worker.getNextJob('token');
+        // Their ids sort between the others, so that no single statement sees all four.
+        const others = Array.from({ length: 5_100 }, (_, n) => ({ name: 'other', data: 1, opts: { jobId: `n${n}` } }));
+        await queue.addBulk(others);
+        for (const job of jobs) await job.updateData({ to: 'anonymous' });
+        const stored = () => Promise.all(ids.map(async (id) => JSON.stringify(await queue.getJob(id))));
+        const before = await stored();
+        expect(await contents()).toContain('alice');
+
+        expect(await runCommand(['erase', ...flags])).toMatchObject({ code: 0 });
+        expect((await contents()).match(/.{0,80}alice.{0,40}/g)).toBeNull();
+        expect(await stored()).toEqual(before);
+        expect((await queue.getJob('n0')).data).toBe(1);
+        await active.moveToCompleted('sent', 'token', false);
+        expect(await queue.getJobCounts('waiting', 'completed')).toMatchObject({ waiting: 5_103, completed: 1 });
+      } finally {
+        await worker.close();
+        await queue.close();
       }
       await checkIntegrity();
     },

@@ -11,6 +11,7 @@ import { DEFAULT_PAGE_LIMIT, type DelayedList, type DelayedQuery } from '../../a
 import { CLOCK_SKEW_MS } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import {
+  contentMatcher,
   DELAY_LOG,
   ENGINE,
   type Engine,
@@ -126,24 +127,28 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
   }
 
   /** The earliest pending messages. Large messages make the list shorter than `limit`. */
-  async list({ topic, id, limit = DEFAULT_PAGE_LIMIT }: DelayedQuery = {}): Promise<DelayedList> {
+  async list({ topic, id, text, limit = DEFAULT_PAGE_LIMIT }: DelayedQuery = {}): Promise<DelayedList> {
     const journal = await this.follower.readyJournal();
     if (journal === undefined) return { pending: 0, items: [], problems: this.problems };
-    const select = ({ index }: DelayState): Pending[] => {
+    const isNamed = (each: DelayedEntry): boolean =>
+      each.topic === (topic ?? each.topic) && each.id === (id ?? each.id);
+    let select = ({ index }: DelayState): Pending[] => {
       if (id !== undefined)
         return (topic === undefined ? index.topics : [topic]).flatMap((each) => index.candidates(each, id));
       return topic === undefined ? index.earliestOfAll(limit) : index.earliest(topic, limit);
     };
+    if (text !== undefined) {
+      const hasText = contentMatcher(text, { ignoresCase: true });
+      select = await journal.search((each) => isNamed(each) && hasText(each.message.toString()), limit);
+    }
     const entries = await journal.read((state) => withinBytes(select(state).slice(0, limit), APPEND_MAX_BYTES));
-    const items = entries
-      .filter((each) => each.topic === (topic ?? each.topic) && each.id === (id ?? each.id))
-      .map((each) => ({
-        topic: each.topic,
-        id: each.id,
-        deliverAt: each.deliverAt,
-        state: each.from === undefined ? ('waiting' as const) : ('releasing' as const),
-        message: each.message.toString(),
-      }));
+    const items = entries.filter(isNamed).map((each) => ({
+      topic: each.topic,
+      id: each.id,
+      deliverAt: each.deliverAt,
+      state: each.from === undefined ? ('waiting' as const) : ('releasing' as const),
+      message: each.message.toString(),
+    }));
     const pending = topic === undefined ? this.pending : journal.state.index.countOf(topic);
     return { pending, items, problems: this.problems };
   }

@@ -98,3 +98,36 @@ it.each(['compact', 'move', 'compacted'])('the leader cancels and compacts befor
     { id: 'dave' },
   ]);
 });
+
+it('a search finds the earliest pending messages with a text, however many others come first', async () => {
+  const node = await start(new MemoryEngine());
+  await Promise.all(Array.from({ length: 1_100 }, (_, number) => node.hold(`other-${number}`, HOUR_MS)));
+  await node.hold('content', 4 * HOUR_MS, { content: { to: 'Ada@example.com' } });
+  await node.hold('header', 3 * HOUR_MS, { headers: { user: 'ada@example.com' } });
+  await node.hold('elsewhere', 2 * HOUR_MS, { topic: 'u', key: 'ada@example.com' });
+  await node.hold('cancelled', HOUR_MS, { content: 'ada@example.com' });
+  await node.delays.cancel('t', 'cancelled');
+  const found = async (query) => (await node.delays.list({ text: 'ada@', ...query })).items.map(({ id }) => id);
+
+  expect(await found({})).toEqual(['elsewhere', 'header', 'content']);
+  expect(await found({ topic: 't', limit: 1 })).toEqual(['header']);
+  expect(await found({ id: 'content' })).toEqual(['content']);
+});
+
+it.each(['before', 'after'])('a search lists a message once if a compaction runs %s its read', async (when) => {
+  const node = await start(new MemoryEngine());
+  await fill(node);
+  await node.delays.settled();
+  const log = await node.engine.create(DELAY_LOG);
+  const read = log.read.bind(log);
+  log.read = async (...args) => {
+    log.read = read;
+    if (when === 'before') await node.delays.erase();
+    const entries = await read(...args);
+    await node.delays.erase();
+    return entries;
+  };
+
+  expect((await node.delays.list({ text: 'carol' })).items).toMatchObject([{ id: 'carol' }]);
+  expect(log.firstOffset).toBeGreaterThan(0);
+});

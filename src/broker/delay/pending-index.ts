@@ -204,7 +204,7 @@ export class PendingIndex {
   }
 }
 
-function byTime(a: Pending, b: Pending): number {
+export function byTime<Row extends Pick<Pending, 'deliverAt' | 'seq'>>(a: Row, b: Row): number {
   return a.deliverAt - b.deliverAt || a.seq - b.seq;
 }
 

@@ -21,6 +21,7 @@ export function addDelayedCommands(program: Command, commands: Commands): void {
     .description('count the delayed messages, and list the earliest')
     .option('--topic <topic>', 'only those of this topic')
     .option('--id <id>', 'only those with this id')
+    .option('--text <text>', 'only those with this text in the content, key or headers, ignoring case')
     .option('--limit <count>', `print at most this many, up to ${MAX_PAGE_LIMIT}`, positive, 50);
   commands.define(listing, list);
   const cancelling = delayed
@@ -30,8 +31,9 @@ export function addDelayedCommands(program: Command, commands: Commands): void {
   commands.define(cancelling, cancel);
 }
 
-async function list({ client, output, options: { topic, id, limit } }: Context<DelayedQuery>): Promise<void> {
-  const found = await client.get<DelayedList>('delayed', { topic, id, limit });
+async function list({ client, output, options }: Context<DelayedQuery>): Promise<void> {
+  const { topic, id, text, limit } = options;
+  const found = await client.get<DelayedList>('delayed', { topic, id, text, limit });
   const { pending, items, problems } = found;
   const shown = items.length === pending ? '' : `; ${amount(items.length)} shown`;
   await output.result(found, async () => [

@@ -9,6 +9,7 @@ import { ADMIN_PATH } from './admin.services.js';
 const QUERY = object<DelayedQuery>({
   topic: optional(text(200)),
   id: optional(text(96)),
+  text: optional(text(1024)),
   limit: optional(fromDigits(integer(1, MAX_PAGE_LIMIT))),
 });
 const CANCEL_QUERY = object<CancelDelayedQuery>({ topic: text(200), id: text(96) });
