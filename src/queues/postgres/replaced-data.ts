@@ -37,7 +37,8 @@ export async function eraseReplacedData(database: Database, queueId: string, wri
       if (ids.length === 0 || !(isFull || index === rows.length - 1)) continue;
       const stepIds = ids;
       await write((tx, queue) => eraseFromBodies(tx, queue, stepIds));
-      [ids, stepBytes] = [[], 0];
+      ids = [];
+      stepBytes = 0;
     }
   }
 }
