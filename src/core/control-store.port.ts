@@ -13,7 +13,7 @@ export interface ControlStore {
   /** Makes every change that any node has finished visible here. */
   refresh(): Promise<void>;
   /**
-   * Calls the listener after each change by any node.
+   * Calls the listener after each change by any node, outside the asynchronous context of a `put` or a `refresh`.
    * @returns a function that unsubscribes
    */
   onChange(listener: (key: string, entry: ControlEntry | undefined) => void): () => void;

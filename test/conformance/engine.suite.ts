@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import {
   CHECKPOINT_STATE_MAX_BYTES,
@@ -428,6 +429,15 @@ export function describeEngine(subject: EngineUnderTest): void {
         expect([engine.control.entries(), engine.control.entries('job/')]).toEqual([all, [job]]);
         expect([engine.control.get('job/1'), engine.control.get('job/2')]).toEqual([job, undefined]);
         expect(await engine.control.put('job/3', 1)).toBeGreaterThan(Math.max(...versions));
+      });
+
+      it("calls its listeners outside the caller's asynchronous context", async () => {
+        const request = new AsyncLocalStorage<string>();
+        const contexts: unknown[] = [];
+        engine.control.onChange(() => contexts.push(request.getStore()));
+        for (const value of range(0, 20)) await request.run('put', () => engine.control.put('job/1', value));
+        request.disable();
+        expect(contexts).toEqual(range(0, 20).map(() => undefined));
       });
 
       it('shows a change only once it is stored, and keeps a copy', async () => {

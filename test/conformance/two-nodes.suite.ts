@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { beforeEach, describe, expect, it } from '@jest/globals';
 import { ErrorCode, type Claim, type Engine, type TopicLog } from '../../src/core/index.js';
 import { readAll, readTexts } from '../support/file-engine.js';
@@ -70,6 +71,18 @@ export function describeTwoNodes(subject: EngineUnderTest, firstNode: () => Firs
       expect(await checkpointsOf(peer)).toEqual(['d t 3']);
       await until(() => seen.length === 3);
       expect(seen.toSorted()).toEqual(['pause/d', 't', 'u']);
+    });
+
+    it("reports another node's change outside the asynchronous context of a refresh", async () => {
+      const request = new AsyncLocalStorage<string>();
+      const contexts: unknown[] = [];
+      peer.control.onChange(() => contexts.push(request.getStore()));
+      for (const value of range(0, 20)) {
+        await engine.control.put('job/1', value);
+        await request.run('refresh', () => peer.control.refresh());
+      }
+      request.disable();
+      expect(contexts).toEqual(range(0, 20).map(() => undefined));
     });
 
     it('voids an entry whose id another node stored after the check', async () => {

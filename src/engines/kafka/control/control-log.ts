@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { backoffMs, Coalescer, Listeners, systemClock } from '../../../common/async/index.js';
+import { backoffMs, Coalescer, inBackground, Listeners, systemClock } from '../../../common/async/index.js';
 import { conflictError, ErrorCode, errorStack, MmmqError, type ControlEntry } from '../../../core/index.js';
 import type { FetchResult } from '../../../kafka/fetch/index.js';
 import { brokerError, encodeRecord, KafkaCode, kafkaCodeOf } from '../../../kafka/protocol/index.js';
@@ -38,12 +38,13 @@ export class ControlLog {
   private readonly writerId = randomUUID().slice(0, 13);
   private writeCount = 0;
   private readonly outcomes = new Map<string, number | typeof CONFLICT | undefined>();
+  // A write or a refresh may read a change before the follower. The listeners start loops, which outlast the caller.
   private readonly writes = new Coalescer((records: readonly (readonly ControlRecord[])[]) =>
-    this.write(records.flat()),
+    inBackground(() => this.write(records.flat())),
   );
-  private readonly refreshes = new Coalescer<void, void>(async () => {
-    await this.readTo(await this.client.call(() => this.partition.offsetOf('latest')));
-  });
+  private readonly refreshes = new Coalescer<void, void>(() =>
+    inBackground(async () => this.readTo(await this.client.call(() => this.partition.offsetOf('latest')))),
+  );
 
   constructor(
     private readonly client: ClusterClient,
