@@ -1,6 +1,6 @@
 import * as http from 'node:http';
 import * as https from 'node:https';
-import { backoffMs, monotonicMs, type WaitSignal } from '../../common/async/index.js';
+import { backoffMs, inBackground, monotonicMs, type WaitSignal } from '../../common/async/index.js';
 import { hideCredentials, isNoRouteStatus, retryAfterMs, USER_AGENT } from '../../common/http-client/index.js';
 import {
   Acknowledgement,
@@ -85,7 +85,8 @@ export class HttpQueueTransport implements QueueTransport {
     let answer: Answer;
     try {
       const streamed = await this.#streamFor(url, request)?.send(request, signal);
-      answer = streamed ?? (await this.#post(url, request, signal));
+      // The request may open a connection and a stream, which outlast it and serve other callers.
+      answer = streamed ?? (await inBackground(() => this.#post(url, request, signal)));
     } catch (error) {
       if (!signal.aborted) moveOn();
       throw error;
