@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { pack, REPOSITORY } from './installed-package.js';
-import { INSTALL_TIMEOUT_MS, NestApplication } from './nest-application.js';
+import { COMMAND_TIMEOUT_MS, INSTALL_TIMEOUT_MS, NestApplication } from './nest-application.js';
 
 const NEST = ['@nestjs/common@12', '@nestjs/core@12', '@nestjs/platform-express@12', '@nestjs/swagger@12'];
 const PACKAGES = [...NEST, '@sentry/nestjs@11', 'typescript@6', '@types/node@24'];
@@ -14,8 +14,6 @@ const OUTCOME = {
   deadLetters: ['cannot mail; caused by: no such mailbox', 'no address'],
   swagger: ['/orders'],
 };
-/** The guide keeps the default backoff, and the compiler reads Sentry's types. */
-const TIMEOUT_MS = 120_000;
 
 let dir: string;
 let app: NestApplication;
@@ -26,49 +24,39 @@ beforeAll(async () => {
   await cp(join(import.meta.dirname, 'host-application'), dir, { recursive: true });
   const [module = ''] = /^\/\/ src\/events\.module\.ts\n.*?(?=^```)/ms.exec(await readFile(GUIDE, 'utf8')) ?? [];
   await writeFile(join(dir, 'src/events.module.ts'), module);
-  await app.run(['npx', 'tsc', '--rootDir', 'src', '--types', 'node'], { timeoutMs: TIMEOUT_MS });
-}, INSTALL_TIMEOUT_MS + TIMEOUT_MS);
+  await app.run(['npx', 'tsc', '--rootDir', 'src', '--types', 'node']);
+}, INSTALL_TIMEOUT_MS + COMMAND_TIMEOUT_MS);
 
-afterAll(() => rm(dir, { recursive: true, force: true }), TIMEOUT_MS);
+afterAll(() => rm(dir, { recursive: true, force: true }));
 
 async function run(setup: string, ...paths: string[]) {
   const cwd = await mkdtemp(join(dir, 'run-'));
   const command = ['node', join(dir, 'dist/main.js'), setup, ...paths];
-  const { stdout } = await app.run(command, { cwd, timeoutMs: TIMEOUT_MS });
+  const { stdout } = await app.run(command, { cwd });
   return JSON.parse(stdout.trim().split('\n').at(-1) as string);
 }
 
 describe('an application with Sentry, Swagger and a global guard', () => {
-  it(
-    "reports each dead letter once, and reaches the console, with the guide's module",
-    async () => {
-      const statuses = { '/orders': 403, '/docs': 200, '/mmmq/docs': 200, '/mmmq/admin/v1/topics': 401 };
-      expect(await run('guide', ...Object.keys(statuses))).toEqual({
-        ...OUTCOME,
-        statuses,
-        sentry: [
-          { errors: ['no address'], tags: { listener: 'Mailer.onOrder', topic: 'order.rejected' } },
-          { errors: ['no such mailbox', 'cannot mail'], tags: { listener: 'Mailer.onOrder', topic: 'order.failed' } },
-        ],
-      });
-    },
-    TIMEOUT_MS,
-  );
+  it("reports each dead letter once, and reaches the console, with the guide's module", async () => {
+    const statuses = { '/orders': 403, '/docs': 200, '/mmmq/docs': 200, '/mmmq/admin/v1/topics': 401 };
+    expect(await run('guide', ...Object.keys(statuses))).toEqual({
+      ...OUTCOME,
+      statuses,
+      sentry: [
+        { errors: ['no address'], tags: { listener: 'Mailer.onOrder', topic: 'order.rejected' } },
+        { errors: ['no such mailbox', 'cannot mail'], tags: { listener: 'Mailer.onOrder', topic: 'order.failed' } },
+      ],
+    });
+  });
 
-  it(
-    "keeps its verdicts if Sentry's filter runs for listeners",
-    async () => expect(await run('enhancers')).toMatchObject(OUTCOME),
-    TIMEOUT_MS,
-  );
+  it("keeps its verdicts if Sentry's filter runs for listeners", async () => {
+    expect(await run('enhancers')).toMatchObject(OUTCOME);
+  });
 
-  it(
-    'takes signed deliveries on public routes, and keeps the other routes behind the guard',
-    async () => {
-      const statuses = { '/health/ready': 200, '/queues/mail/jobs/1': 403 };
-      const { sentry, ...result } = await run('http', ...Object.keys(statuses));
-      expect(result).toEqual({ ...OUTCOME, statuses });
-      expect(sentry.map(({ errors }) => errors.at(-1)).toSorted()).toEqual(['cannot mail', 'no address']);
-    },
-    TIMEOUT_MS,
-  );
+  it('takes signed deliveries on public routes, and keeps the other routes behind the guard', async () => {
+    const statuses = { '/health/ready': 200, '/queues/mail/jobs/1': 403 };
+    const { sentry, ...result } = await run('http', ...Object.keys(statuses));
+    expect(result).toEqual({ ...OUTCOME, statuses });
+    expect(sentry.map(({ errors }) => errors.at(-1)).toSorted()).toEqual(['cannot mail', 'no address']);
+  });
 });

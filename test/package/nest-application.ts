@@ -1,4 +1,4 @@
-import { execFile } from 'node:child_process';
+import { execFile, type ExecFileException } from 'node:child_process';
 import { cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -9,6 +9,11 @@ const FIXTURES = join(import.meta.dirname, 'nest-new');
 
 /** With an empty cache and a busy machine, an installation takes over a minute. */
 export const INSTALL_TIMEOUT_MS = 300_000;
+/**
+ * Only ends a command that hangs. A type check takes over a minute on a busy machine. This is just below Jest's limit
+ * for a test, so that the failure has the command's output.
+ */
+export const COMMAND_TIMEOUT_MS = 170_000;
 /** What README.md tells users of Nest 10 and 11 to install with the package. npm would pick versions for Nest 12. */
 export const OLDER_PEERS = ['@nestjs/axios@4', '@nestjs/config@4', '@nestjs/event-emitter@3'];
 /** What the test application uses beyond that. */
@@ -134,7 +139,7 @@ export class NestApplication {
    */
   async run(
     [command = '', ...words]: readonly string[],
-    { node = process.execPath, cwd = this.dir, timeoutMs = 60_000 } = {},
+    { node = process.execPath, cwd = this.dir, timeoutMs = COMMAND_TIMEOUT_MS } = {},
   ): Promise<{ stdout: string; stderr: string }> {
     const env = {
       ...process.env,
@@ -145,8 +150,9 @@ export class NestApplication {
       NO_COLOR: '1',
       FORCE_COLOR: undefined,
     };
-    return promisify(execFile)(command, words, { cwd, env, timeout: timeoutMs }).catch((error: Error) => {
-      throw new Error(`${error.message}${(error as { stdout?: string }).stdout}`);
+    return promisify(execFile)(command, words, { cwd, env, timeout: timeoutMs }).catch((error: ExecFileException) => {
+      const ending = error.killed ? `Stopped after ${timeoutMs} ms` : `Ended with ${error.signal ?? error.code}`;
+      throw new Error(`${ending}. ${error.message}${error.stdout}`, { cause: error });
     });
   }
 }
