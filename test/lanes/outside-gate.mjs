@@ -60,8 +60,20 @@ export const OUTSIDE_GATE = {
       specs: specsIn('e2e', 'two-writers'),
     },
     {
-      reason: 'It starts processes for each case. The gate runs the same suite on PostgreSQL.',
-      specs: specsIn('e2e', 'listener-patterns'),
+      reason: 'They start processes for each case. The gate runs the same suites on PostgreSQL.',
+      specs: specsIn('e2e', 'listener-patterns unhandled'),
+    },
+    {
+      reason: 'It starts the built program for each command. e2e/erasure runs commands beside an application.',
+      specs: specsIn('e2e', 'guest-commands'),
+    },
+    {
+      reason: 'It kills processes under load. The gate has the specs in src/producer, and package/package runs one.',
+      specs: specsIn('e2e', 'producer'),
+    },
+    {
+      reason: 'It fills processes to their memory budget. job-index/bounded-heap checks the bound of a store.',
+      specs: specsIn('e2e', 'small-container'),
     },
   ],
   console: [
@@ -108,16 +120,20 @@ export const OUTSIDE_GATE = {
       specs: specsIn('queues', 'fault-history faults full-disk heap large-requests outages'),
     },
     {
-      reason: 'Commands and views for operators. The gate has e2e/guest-commands, queues/erasure and queues/damage.',
+      reason: 'Commands and views for operators. The gate has queues/erasure and queues/damage.',
       specs: specsIn('queues', 'attention guest import offline-tools operating'),
     },
     {
-      reason: 'Further ways to connect or to host a worker. queues/processes and queues/broker run the main ones.',
+      reason: 'Further ways to connect or to host a worker. e2e/shared-directory and queues/broker run the main ones.',
       specs: specsIn(
         'queues',
         `connection copies directory fake-timers http-client memory-storage owner-thread plain-routes sandbox
         streams`,
       ),
+    },
+    {
+      reason: 'It starts several processes for each case. crash/shared-directory kills processes that share jobs.',
+      specs: specsIn('queues', 'processes'),
     },
     {
       reason: 'The remaining pairs of an old and a new process. compatibility/released-processes runs the main ones.',
@@ -131,7 +147,7 @@ export const OUTSIDE_GATE = {
     },
     {
       reason: 'Long runs on the index. The gate has its model test, and queues/crash-sweep on the same log.',
-      specs: specsIn('job-index', 'crash-sweep emptying twins'),
+      specs: specsIn('job-index', 'crash-sweep emptying large-removals twins'),
     },
   ],
   postgres: [
@@ -197,7 +213,7 @@ export const OUTSIDE_GATE = {
       specs: specsIn('postgres', 'main'),
     },
     {
-      reason: 'It starts the built program for each command. e2e/guest-commands runs the same commands on files.',
+      reason: 'It starts the built program for each command. engines/erasure.postgres runs commands on a database.',
       specs: specsIn('engines', 'guest-commands.postgres'),
     },
     {
@@ -212,7 +228,7 @@ export const OUTSIDE_GATE = {
   package: [
     {
       reason: 'Each installs or compiles applications of its own. package/package covers each subpath.',
-      specs: specsIn('package', 'guides nest-add prisma-guide start typed-topics'),
+      specs: specsIn('package', 'broker-tutorial guides nest-add prisma-guide start typed-topics'),
     },
     {
       reason: 'Whole runs of further examples. The gate runs examples/durable-handlers.',
