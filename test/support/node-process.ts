@@ -64,9 +64,9 @@ export class NodeProcess {
    * Waits until stdout matches the pattern.
    * @throws {Error} if the program exits or times out first
    */
-  async printed(pattern: RegExp): Promise<RegExpExecArray> {
-    const giveUpAt = performance.now() + OUTPUT_TIMEOUT_MS;
-    const deadline = setTimeout(() => this.changed(() => undefined), OUTPUT_TIMEOUT_MS + 1);
+  async printed(pattern: RegExp, timeoutMs = OUTPUT_TIMEOUT_MS): Promise<RegExpExecArray> {
+    const giveUpAt = performance.now() + timeoutMs;
+    const deadline = setTimeout(() => this.changed(() => undefined), timeoutMs + 1);
     try {
       for (;;) {
         const match = pattern.exec(this.output);
@@ -74,7 +74,7 @@ export class NodeProcess {
         if (!this.isRunning || performance.now() >= giveUpAt) {
           const { exitCode, signalCode } = this.child;
           const end = this.isRunning
-            ? `within ${OUTPUT_TIMEOUT_MS} ms`
+            ? `within ${timeoutMs} ms`
             : `before it exited (code ${exitCode}, signal ${signalCode})`;
           throw new Error(`${this.script} did not print ${String(pattern)} ${end}: ${this.output}${this.errors}`);
         }
