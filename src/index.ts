@@ -29,12 +29,16 @@ export {
   RetryLater,
 } from './consumer/index.js';
 export {
+  currentHandler,
   DurableCron,
   type DurableCronOptions,
   DurableEventsHandler,
   type DurableEventsHandlerOptions,
   DurableOnEvent,
   type DurableOnEventOptions,
+  type DurableOptions,
+  type HandlerRun,
+  type HandlersOptions,
   type PayloadClass,
 } from './durable/index.js';
 export type { LocalConsumerOptions, LocalDeliveryOptions, LocalProducerOptions } from './local/index.js';

@@ -6,6 +6,7 @@ import { assertShape } from './mmmq.settings.js';
 const ROUTE_OPTIONS = {
   events: ['path', 'decorators'],
   jobs: [],
+  handlers: [],
   console: ['path', 'guards', 'decorators', 'devSignIn', 'imports'],
 } as const;
 const TOO_LATE = 'cannot come from useFactory, because Nest needs it before it runs the factory';

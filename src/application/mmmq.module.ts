@@ -84,8 +84,9 @@ const local: FactoryProvider<LocalSettings> = {
 
 const durableHandlers: FactoryProvider<DurableHandlers> = {
   provide: DURABLE_HANDLERS,
-  inject: [ModulesContainer, ModuleRef],
-  useFactory: (modules: ModulesContainer, moduleRef: ModuleRef) => new DurableHandlers(modules, moduleRef),
+  inject: [ModulesContainer, ModuleRef, MMMQ_SETTINGS],
+  useFactory: (modules: ModulesContainer, moduleRef: ModuleRef, { durable }: MmmqSettings) =>
+    new DurableHandlers(modules, moduleRef, durable),
 };
 
 const processors: FactoryProvider<() => Promise<void>> = {

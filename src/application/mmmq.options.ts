@@ -4,6 +4,7 @@ import type { BrokerOptions, OperationsOptions } from '../broker/settings/index.
 import type { CurrentTransaction } from '../common/postgres/index.js';
 import type { ListenerErrorContext } from '../consumer/index.js';
 import type { ContextOptions } from '../core/index.js';
+import type { DurableOptions } from '../durable/index.js';
 import type { LocalConsumerOptions, LocalOptions, LocalRouteOptions } from '../local/index.js';
 
 /** Events and jobs in a data directory. Several processes of one machine may name the same one. */
@@ -152,13 +153,23 @@ export interface ErrorHandler {
 }
 
 /** Options of `MmmqModule.forRoot`. All are optional. */
-export interface MmmqOptions {
+export interface MmmqOptions extends DurableOptions {
+  /**
+   * Selects the defaults that this release recommends. An option that you set wins, and a released set never changes.
+   * By default, those of 0.6 apply.
+   */
+  readonly defaults?: '0.7' | undefined;
   /**
    * Where events and jobs are kept: a directory or a PostgreSQL URL. `{ dir }` and `{ postgres: { url } }` take further
    * options. Default `./data`. The value `undefined` fails startup, so that an unset variable cannot put the data into
    * that directory.
    */
   readonly store?: string | DirectoryStore | PostgresStore | undefined;
+  /**
+   * Whether memory replaces a directory under Jest and Vitest, unless `NODE_ENV` is `production`. By default, a test
+   * uses the directory and gets a warning, which false turns off. With `defaults: '0.7'`, the default is true.
+   */
+  readonly memoryInTests?: boolean | undefined;
   /** Delivery, retention, schedules and limits of events. */
   readonly events?: EventsOptions | undefined;
   /**

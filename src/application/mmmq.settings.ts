@@ -1,9 +1,11 @@
 import { isObject, OptionRules } from '../common/options/index.js';
 import { consumerSettings } from '../consumer/index.js';
 import { CALLER } from '../core/index.js';
+import { type DurableOptions, durableOptions } from '../durable/index.js';
 import { type LocalSettings, localSettings } from '../local/index.js';
 import { producerSettings } from '../producer/index.js';
 import { callerOptions } from './caller-options.js';
+import { withDefaults } from './defaults.js';
 import type { ConsoleOptions, EventsOptions, JobsOptions, MmmqOptions } from './mmmq.options.js';
 import { defaultStoreWarning, storeOptions } from './store.js';
 import { inside, inUserSpelling, type Spelling } from './user-spelling.js';
@@ -13,6 +15,7 @@ export interface MmmqSettings {
   /** The receiver of the options, for messages: `MmmqModule.forRoot`. */
   readonly origin: string;
   readonly local: LocalSettings;
+  readonly durable: DurableOptions;
   /** The connection validates the values. */
   readonly jobs: JobsOptions | undefined;
   /** `OperationsModule` validates the values. */
@@ -34,6 +37,9 @@ export const OPTION_NAMES: readonly string[] = [
   'currentTransaction',
   'context',
   'onError',
+  'defaults',
+  'memoryInTests',
+  'handlers',
 ];
 const JOBS = ['defaultJobOptions', 'removeOnComplete', 'removeOnFail', 'limits', 'prefix', 'telemetry'];
 /** Options that are often put next to `defaultJobOptions`. */
@@ -74,9 +80,10 @@ const UNAVAILABLE: Readonly<Record<string, string>> = {
 };
 
 /** @throws {MmmqError} if an option is invalid */
-export function mmmqSettings(options: MmmqOptions, origin: string): MmmqSettings {
+export function mmmqSettings(written: MmmqOptions, origin: string): MmmqSettings {
   const rules = new OptionRules(origin);
-  assertShape(options, rules);
+  assertShape(written, rules);
+  const options = withDefaults(written, rules);
   const { work = true, currentTransaction, onError } = options;
   if (typeof work !== 'boolean') throw rules.invalid('work', work, 'must be true or false');
   if (onError !== undefined && typeof onError !== 'function')
@@ -94,6 +101,7 @@ export function mmmqSettings(options: MmmqOptions, origin: string): MmmqSettings
   return {
     origin,
     local: { ...local, delivery },
+    durable: durableOptions(options, rules),
     jobs,
     console: options.console || undefined,
     onError,
@@ -108,6 +116,12 @@ export function mmmqSettings(options: MmmqOptions, origin: string): MmmqSettings
 export function assertShape(options: MmmqOptions, rules: OptionRules, others: readonly string[] = []): void {
   assertGroup('', options, [...OPTION_NAMES, ...others], rules);
   const { events = {}, jobs = false, console = false } = options;
+  if (!isObject((options.handlers ?? {}) as unknown))
+    throw rules.invalid(
+      'handlers',
+      undefined,
+      'must be an object of options; list a handler in the providers of its module',
+    );
   assertGroup('events', events, EVENTS, rules);
   if (isObject(events.consumer) && 'onListenerError' in events.consumer)
     throw rules.invalid('events.consumer.onListenerError', undefined, 'is the option onError in this module');

@@ -1,6 +1,7 @@
 import { ContextIdFactory, DiscoveryService, type ModulesContainer } from '@nestjs/core';
 import { invoke, moduleRefOf, type ProvidedObject, providedObjects, resolveInScope } from '../consumer/index.js';
 import { settingsError } from '../core/index.js';
+import { runAsHandler, type Trigger } from './current-handler.js';
 import { declarationsOf, type HandlerDeclaration } from './declarations.js';
 
 /** Messages are stored under it, so it must not change. */
@@ -29,8 +30,10 @@ export class DurableHandler<Declaration extends HandlerDeclaration = HandlerDecl
   }
 
   /** Like Nest's own decorators, it runs no guard, pipe or interceptor. Those of a controller are meant for HTTP. */
-  async call(args: readonly unknown[]): Promise<void> {
-    await invoke(this.provided.instance ?? (await this.scopedInstance(args)), this.method, args);
+  call(args: readonly unknown[], trigger: Trigger): Promise<void> {
+    return runAsHandler(this.name, trigger, async () => {
+      await invoke(this.provided.instance ?? (await this.scopedInstance(args)), this.method, args);
+    });
   }
 
   /** `REQUEST` is what `@OnEvent` provides: the one argument, or all of them. */

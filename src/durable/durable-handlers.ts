@@ -6,6 +6,7 @@ import { ConsumerEndpoint, type Listener, ListenerExplorer } from '../consumer/i
 import { TopicPattern } from '../core/index.js';
 import type { LocalDeliveryOptions } from '../local/index.js';
 import { type DurableHandler, findHandlers, nameConflict } from './durable-handler.js';
+import type { DurableOptions } from './durable.options.js';
 import type { HandlerHost, HandlerKind } from './handler-host.js';
 
 /** By decorator. A declaration holds no code, because it may come from the other build of this package. */
@@ -32,6 +33,7 @@ export class DurableHandlers implements HandlerHost {
   constructor(
     readonly modules: ModulesContainer,
     private readonly moduleRef: ModuleRef,
+    readonly options: DurableOptions,
   ) {}
 
   /**

@@ -3,10 +3,13 @@ import type { ModulesContainer } from '@nestjs/core';
 import type { Listener } from '../consumer/index.js';
 import type { LocalDeliveryOptions } from '../local/index.js';
 import type { DurableHandler } from './durable-handler.js';
+import type { DurableOptions } from './durable.options.js';
 
 /** What the code of one decorator gets from the application. */
 export interface HandlerHost {
   readonly modules: ModulesContainer;
+  /** Validated, and with the set of `defaults` applied. */
+  readonly options: DurableOptions;
   /** Events that are emitted and not stored yet. The test helpers wait for them. */
   pendingWrites: number;
   /** A provider of any module. */

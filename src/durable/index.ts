@@ -1,4 +1,8 @@
 export { DurableCron, type DurableCronOptions } from './cron/durable-cron.decorator.js';
+export { currentHandler, type HandlerRun } from './current-handler.js';
+export type { DurableOptions, HandlersOptions } from './durable.options.js';
+/** @internal */
+export { durableOptions } from './durable.options.js';
 /** @internal */
 export { DurableHandlers } from './durable-handlers.js';
 export {

@@ -40,9 +40,9 @@ export function connect(handlers: readonly DurableHandler[], host: HandlerHost):
       throw settingsError(`@DurableCron of ${handler.label} ${problem}`);
     }
     if (enabled.length === 0) continue;
-    host.listen(handler, DELIVERY, () => {
+    host.listen(handler, DELIVERY, (_content, context) => {
       schedules.noteMethodStart(handler.name);
-      return handler.call([]);
+      return handler.call([], { context });
     });
   }
 }

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { Logger } from '@nestjs/common';
 import { NodeReports } from '../../broker/dispatcher/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
-import { Reject, RetryLater } from '../../consumer/index.js';
+import { type MessageContext, Reject, RetryLater } from '../../consumer/index.js';
 import { callerTransaction, ErrorCode, errorMessage, MmmqError, requireForCommit } from '../../core/index.js';
 import { LOCAL_SETTINGS, type LocalSettings } from '../../local/index.js';
 import { keyProblem } from '../../message/index.js';
@@ -18,6 +18,7 @@ import {
   UnknownClass,
   writePayload,
 } from '../payload/index.js';
+import { eventDelivery } from './event-delivery.js';
 import type { EventDeclaration } from './event.decorators.js';
 
 /** The content of a message in a handler's topic. */
@@ -80,8 +81,7 @@ export class HandlerTopic implements PayloadRules {
   ): readonly Subscription<Declaration>[] {
     return handlers.flatMap((handler) => {
       const topic = new HandlerTopic(handler, host);
-      // A message without a key waits for no other, so this order serves both kinds of handler.
-      host.listen(handler, { order: 'key' }, (content) => topic.deliver(content));
+      host.listen(handler, eventDelivery(host), (content, context) => topic.deliver(content, context));
       return handler.declarations.map((declaration) => ({ declaration, topic }));
     });
   }
@@ -136,12 +136,12 @@ export class HandlerTopic implements PayloadRules {
     this.settings.consumer.onListenerError?.(error, { dispatcher, listener, topic, ...message, ...trace, ...outcome });
   }
 
-  private deliver(content: unknown): Promise<void> {
-    const args = (content as Partial<StoredEvent> | null)?.args;
+  private deliver(content: unknown, context: MessageContext): Promise<void> {
+    const { event, args } = (content ?? {}) as Partial<StoredEvent>;
     if (!Array.isArray(args))
       throw new Reject('content: must have the array args; emit the event, and do not produce it');
     try {
-      return this.handler.call(readPayload(args, this.classes));
+      return this.handler.call(readPayload(args, this.classes), { context, event });
     } catch (error) {
       if (error instanceof UnknownClass) return this.postponeOrReject(error);
       throw error;

@@ -1,0 +1,14 @@
+import { LOCAL_SETTINGS, type LocalDeliveryOptions, type LocalSettings } from '../../local/index.js';
+import type { HandlerHost } from '../handler-host.js';
+
+/** The first ten waits take 17 minutes, and each further one takes ten. With their jitter, that is about a day. */
+const LONG_RETRIES = { maxResends: 150, backoff: { initialMs: 1_000, maxMs: 600_000 } };
+
+/** The delivery options of an event handler, which `events.listeners` overrides. */
+export function eventDelivery(host: HandlerHost): LocalDeliveryOptions {
+  // A message without a key waits for no other, so this order serves handlers with and without one.
+  const order = 'key';
+  if (host.options.handlers?.longRetries !== true) return { order };
+  const { maxResends, backoff } = host.get<LocalSettings>(LOCAL_SETTINGS).delivery;
+  return { order, maxResends: maxResends ?? LONG_RETRIES.maxResends, backoff: backoff ?? LONG_RETRIES.backoff };
+}
