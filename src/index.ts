@@ -63,9 +63,6 @@ export {
   QueueTarget,
   TopicPattern,
   WebProtocol,
-  trackTransactions,
-  withoutTransaction,
-  withTransaction,
   type ContextOptions,
   type ContextValues,
   type DeliveryTarget,
@@ -77,6 +74,7 @@ export {
   type ConsumerRequest,
   type StagingTransaction,
 } from './core/index.js';
+export { trackTransactions, withoutTransaction, withTransaction } from './transactions/index.js';
 export type { Backoff } from './common/async/index.js';
 export { DelayService, type DelayReceipt } from './broker/delay/index.js';
 export type { DelayedList, DelayedMessage, DelayedQuery } from './admin-api/index.js';
@@ -161,7 +159,7 @@ export {
   sequelizeTransaction,
   type TypeOrmManager,
   typeOrmTransaction,
-} from './common/postgres/outbox-transaction.js';
+} from './transactions/index.js';
 export { defineTopic } from './common/typed-topic/index.js';
 export type {
   ContentOf,
@@ -185,7 +183,7 @@ export type {
   Room,
   Stamp,
 } from './common/file-system/index.js';
-export type { Prisma8Statement, Prisma8Transaction } from './common/postgres/index.js';
+export type { Prisma8Statement, Prisma8Transaction } from './transactions/index.js';
 export type {
   AggregateReference,
   AnyContract,

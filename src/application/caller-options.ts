@@ -1,5 +1,6 @@
 import type { OptionRules } from '../common/options/index.js';
-import { type CallerOptions, type ContextOptions, CURRENT_TRANSACTION_RULE } from '../core/index.js';
+import type { CallerOptions, ContextOptions } from '../core/index.js';
+import { CURRENT_TRANSACTION_RULE } from '../transactions/index.js';
 import type { MmmqOptions } from './mmmq.options.js';
 
 const CONTEXT_EXAMPLES: Readonly<Record<keyof ContextOptions, string>> = {

@@ -1,11 +1,11 @@
 import type { FactoryProvider, ModuleMetadata, Type } from '@nestjs/common';
 import type { OperationsRouteOptions } from '../broker/operations/operations.module.js';
 import type { BrokerOptions, OperationsOptions } from '../broker/settings/index.js';
-import type { CurrentTransaction } from '../common/postgres/index.js';
 import type { ListenerErrorContext } from '../consumer/index.js';
 import type { ContextOptions } from '../core/index.js';
 import type { DurableOptions } from '../durable/index.js';
 import type { LocalConsumerOptions, LocalOptions, LocalRouteOptions } from '../local/index.js';
+import type { CurrentTransaction } from '../transactions/index.js';
 
 /** Events and jobs in a data directory. Several processes of one machine may name the same one. */
 export interface DirectoryStore {

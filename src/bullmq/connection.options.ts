@@ -1,19 +1,18 @@
 import type { Job, KeepJobs, QueueBase, Worker } from 'bullmq';
 import { directoryProblem, guaranteeSingleProcess, realPathOf } from '../common/file-system/index.js';
 import { type IntegerRule, isObject, OptionRules } from '../common/options/index.js';
-import type { CurrentTransaction } from '../common/postgres/index.js';
 import {
   basicAuthorizationOf,
   BROKER_SCHEMA,
   brokerSchemaProblem,
   CALLER,
   type CallerOptions,
-  CURRENT_TRANSACTION_RULE,
   postgresUrlProblem,
   type WithCaller,
 } from '../core/index.js';
 import type { Location } from '../queues/connection/index.js';
 import { DEFAULT_LIMITS, HIGHEST_LIMITS, type KeepRule, type QueueLimits } from '../queues/model/index.js';
+import { CURRENT_TRANSACTION_RULE, type CurrentTransaction } from '../transactions/index.js';
 
 export interface CommonConnectionOptions {
   /** Raises or lowers the limits for the calls of this connection. */

@@ -49,4 +49,4 @@ export {
   sequelizeTransaction,
   type TypeOrmManager,
   typeOrmTransaction,
-} from '../common/postgres/outbox-transaction.js';
+} from '../transactions/index.js';

@@ -1,5 +1,5 @@
 import { inBackground, startBackground } from '../common/async/index.js';
-import { callerTransaction } from '../core/index.js';
+import { callerTransaction } from '../transactions/index.js';
 import type { ConnectionSettings } from './connection.options.js';
 
 /** A `Worker` or `QueueEvents`, with the members that start its loops. */

@@ -9,8 +9,8 @@ import type {
   RepeatableOptions,
   RetryOptions,
 } from 'bullmq';
-import type { CurrentTransaction, OutboxTransaction } from '../common/postgres/index.js';
 import type { Attempt, CancelResult, GroupLimits, Iteration, Json, QueueCall } from '../queues/model/index.js';
+import type { CurrentTransaction, OutboxTransaction } from '../transactions/index.js';
 import { addedJobOf, delayOf, finite, groupOf, keepRuleOf, listNameOf, priorityOf } from './conversions.js';
 import { asBullmqError, codeOf } from './errors.js';
 import { type PlainAdd, runPlainAdd } from './plain-adds.js';

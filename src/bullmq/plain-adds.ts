@@ -1,6 +1,8 @@
 import * as bullmq from 'bullmq';
 import type { FlowJob } from 'bullmq';
-import { captureContext, type ContextValues, joinFailure, mayJoin, plainCall, rejecting } from '../core/index.js';
+import { rejecting } from '../common/async/index.js';
+import { captureContext, type ContextValues } from '../core/index.js';
+import { joinFailure, mayJoin, plainCall } from '../transactions/index.js';
 import { entryWithContext, optionsWithContext } from './job-context.js';
 import type { Session } from './session.js';
 import { addInTransaction, isAddingInTransaction } from './transaction-context.js';

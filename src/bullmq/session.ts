@@ -1,8 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { hostname } from 'node:os';
 import { backoffMs, clearTimeout, setTimeout, systemClock, untilAborted, WaitEnd } from '../common/async/index.js';
-import { MarkedTransaction } from '../common/postgres/marked-transaction.js';
-import type { CurrentTransaction, OutboxTransaction } from '../common/postgres/outbox-transaction.js';
 import { type CallerOptions, ErrorCode, errorMessage, InvalidValueError, MmmqError } from '../core/index.js';
 import { type Client, SharedConnection } from '../queues/connection/index.js';
 import type {
@@ -13,6 +11,7 @@ import type {
   QueueCall,
   QueueLimits,
 } from '../queues/model/index.js';
+import { type CurrentTransaction, MarkedTransaction, type OutboxTransaction } from '../transactions/index.js';
 import type { ConnectionSettings, Retention } from './connection.options.js';
 import { SessionRetention, type WorkerRemoval } from './session-retention.js';
 

@@ -1,17 +1,16 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { EventEmitter } from 'node:events';
 import * as bullmq from 'bullmq';
-import type { OutboxTransaction } from '../common/postgres/index.js';
 import { processLogger } from '../common/telemetry/index.js';
+import { ErrorCode, MmmqError } from '../core/index.js';
+import type { QueueCall } from '../queues/model/index.js';
 import {
-  ErrorCode,
   missedTransactionWarning,
   missesTransaction,
-  MmmqError,
   openTransaction,
+  type OutboxTransaction,
   withoutTransaction,
-} from '../core/index.js';
-import type { QueueCall } from '../queues/model/index.js';
+} from '../transactions/index.js';
 import type { Session } from './session.js';
 
 /*

@@ -1,13 +1,13 @@
 import type { Job } from 'bullmq';
-import type { OutboxTransaction } from '../common/postgres/index.js';
+import { rejecting } from '../common/async/index.js';
+import { InvalidValueError } from '../core/index.js';
 import {
   callWithHandle,
   callWithoutHandle,
   currentTransactionOf,
-  InvalidValueError,
   isTransaction,
-  rejecting,
-} from '../core/index.js';
+  type OutboxTransaction,
+} from '../transactions/index.js';
 import { backendOf, type MmmqQueue } from './extensions.js';
 
 const OWNER = 'mmmqConnection';

@@ -10,7 +10,6 @@ import type {
   WorkerOptions,
 } from 'bullmq';
 import { afterPendingPromises } from '../common/async/index.js';
-import type { OutboxTransaction } from '../common/postgres/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import {
   assertWithin,
@@ -22,6 +21,7 @@ import {
   type Taker,
 } from '../queues/model/index.js';
 import { isTooLarge } from '../queues/protocol/index.js';
+import type { OutboxTransaction } from '../transactions/index.js';
 import { AttemptSupervisor, type SupervisionOptions } from './attempt-supervisor.js';
 import { watchCancellations } from './cancel-watch.js';
 import type { Retention } from './connection.options.js';

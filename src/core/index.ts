@@ -126,12 +126,6 @@ export {
 export { withoutCredentials } from './url-credentials.js';
 export { basicAuthorizationOf, withoutLogin } from './url-login.js';
 export {
-  CURRENT_TRANSACTION_RULE,
-  currentTransactionOf,
-  isTransaction,
-  TRANSACTION_ENDED,
-} from './current-transaction.js';
-export {
   captureContext,
   contextInHeaders,
   type ContextOptions,
@@ -139,25 +133,5 @@ export {
   headersWithContext,
   runInContext,
 } from './caller-context.js';
-export {
-  CALLER,
-  type CallerOptions,
-  joinFailure,
-  missedTransactionWarning,
-  missesTransaction,
-  type WithCaller,
-  withoutTransaction,
-} from './caller.js';
-export {
-  callerTransaction,
-  callWithHandle,
-  callWithoutHandle,
-  mayJoin,
-  openTransaction,
-  plainCall,
-  rejecting,
-  requireForCommit,
-} from './joined-calls.js';
-export { trackTransactions, withTransaction } from './tracked-transactions.js';
-export { type FinishedWrites, scopeContext, TransactionScope } from './transaction-scope.js';
+export { CALLER, type CallerOptions, type WithCaller } from './caller.js';
 export { DURABLE_DECLARATIONS, DURABLE_HANDLERS, LISTENER_DECLARATIONS, LISTENER_RECEIVER } from './listener-marks.js';

@@ -1,6 +1,6 @@
 import type { Engine, Membership, TopicLog } from './engine.port.js';
 
-/** An application's open transaction. The adapters in common/postgres implement it. */
+/** An application's open transaction. The adapters in transactions/libraries implement it. */
 export interface StagingTransaction {
   query(text: string, values: readonly string[]): Promise<unknown>;
   /** @internal False for a library's ordinary client, and after the end if the handle shows that. True is a guess. */

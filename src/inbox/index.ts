@@ -1,15 +1,14 @@
 export type { IndicatorResult } from '../common/health/index.js';
+export type { DatabasePassword, MigrateOptions } from '../common/postgres/index.js';
 export type {
   DrizzleSql,
   DrizzleTransaction,
   KnexTransaction,
   KyselyTransaction,
-  DatabasePassword,
-  MigrateOptions,
   MikroOrmEntityManager,
   SequelizeTransaction,
   TypeOrmManager,
-} from '../common/postgres/index.js';
+} from '../transactions/index.js';
 export type { MetricsRegistry } from '../common/telemetry/index.js';
 export type { InboxContext, ListenerInboxOptions, MessageContext, RecordSchema } from '../consumer/index.js';
 export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
@@ -37,7 +36,7 @@ export {
   type PrismaSource,
   type TransactionSource,
 } from './transactions/index.js';
-export type { Prisma8Statement, Prisma8Transaction } from '../common/postgres/index.js';
+export type { Prisma8Statement, Prisma8Transaction } from '../transactions/index.js';
 
 /** @internal */
 export { checkedSchema, databaseProblem, InboxDatabase } from './inbox.database.js';

@@ -1,6 +1,7 @@
 import { SAFE_COMMIT_SETTINGS, serverErrorOf, SqlState } from '../common/postgres/index.js';
 import type { InboxClaim, InboxConsumer, InboxPort, InboxResult } from '../consumer/index.js';
-import { ErrorCode, MmmqError, settingsError, TransactionScope } from '../core/index.js';
+import { ErrorCode, MmmqError, settingsError } from '../core/index.js';
+import { TransactionScope } from '../transactions/index.js';
 import { awaitStandbys, confirmCommit } from './commit-confirmation.js';
 import { guarded } from './guarded-transaction.js';
 import { databaseProblem, type InboxDatabase, type Sql } from './inbox.database.js';

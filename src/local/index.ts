@@ -8,7 +8,7 @@ export type {
 } from '../broker/settings/index.js';
 export type { Backoff } from '../common/async/index.js';
 export type { RouteDecoratorOptions } from '../common/http/index.js';
-export type { AppendValue, CurrentTransaction, OutboxTransaction } from '../common/postgres/index.js';
+export type { AppendValue, CurrentTransaction, OutboxTransaction } from '../transactions/index.js';
 export type {
   Deduplication,
   ListenerErrorContext,

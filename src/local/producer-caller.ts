@@ -1,16 +1,9 @@
 import { Logger } from '@nestjs/common';
 import type { TransactionalPublisher } from '../broker/transactions/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
-import {
-  type CallerOptions,
-  headersWithContext,
-  joinFailure,
-  missedTransactionWarning,
-  missesTransaction,
-  plainCall,
-  type StagingTransaction,
-} from '../core/index.js';
+import { type CallerOptions, headersWithContext, type StagingTransaction } from '../core/index.js';
 import type { JoinedTransaction, ProducerCaller } from '../producer/index.js';
+import { joinFailure, missedTransactionWarning, missesTransaction, plainCall } from '../transactions/index.js';
 
 type Current = () => StagingTransaction | undefined;
 

@@ -64,7 +64,7 @@ export {
   type AppendValue,
   type CurrentTransaction,
   type OutboxTransaction,
-} from '../common/postgres/index.js';
+} from '../transactions/index.js';
 export {
   AppendFailedError,
   DuplicateEventError,

@@ -1,6 +1,6 @@
 import type { Dispatcher } from 'undici';
 import { Logger, type LoggerService } from '@nestjs/common';
-import { ByteBudget, Semaphore, systemClock } from '../common/async/index.js';
+import { ByteBudget, rejecting, Semaphore, systemClock } from '../common/async/index.js';
 import {
   activeTrace,
   type ActiveTrace,
@@ -11,7 +11,6 @@ import {
   SafeObserver,
 } from '../common/telemetry/index.js';
 import { type ContentSchema, isTypedTopic, type NotInferred, type TypedTopic } from '../common/typed-topic/index.js';
-import { rejecting } from '../core/index.js';
 import type { BrokerCheck } from './broker-check.js';
 import { Canceller } from './canceller.js';
 import { ContentCheck } from './content-check.js';

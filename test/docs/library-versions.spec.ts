@@ -25,6 +25,8 @@ it('the manual lists each adapter with the oldest and the newest version that ar
   expect(rows.map((cells) => cells.slice(0, 3))).toEqual(
     Object.entries(PACKAGES).map(([library, names]) => [library, oldest[names[0]!], newest[names.at(-1)!]]),
   );
-  const exported = Object.keys(await import('../../src/common/postgres/outbox-transaction.js'));
+  const exported = Object.keys(await import('../../src/outbox/index.js')).filter((name) =>
+    name.endsWith('Transaction'),
+  );
   expect(rows.map((cells) => /\w+/.exec(cells[3]!)![0]).sort()).toEqual(exported.sort());
 });

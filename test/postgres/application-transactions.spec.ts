@@ -3,8 +3,8 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/glob
 import { FlowProducer, Queue, Worker } from 'bullmq';
 import { Client, Pool } from 'pg';
 import { completeInTransaction, inTransaction, mmmqConnection } from '../../src/bullmq/index.js';
-import { type OutboxTransaction, pgTransaction } from '../../src/common/postgres/index.js';
 import { TransactionalPublisher } from '../../src/index.js';
+import { type OutboxTransaction, pgTransaction } from '../../src/transactions/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';

@@ -7,13 +7,13 @@ import { W3CTraceContextPropagator } from '@opentelemetry/core';
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
 import { Client } from 'pg';
 import { MetricsExporter } from '../../src/broker/operations/metrics/index.js';
-import { pgTransaction } from '../../src/common/postgres/index.js';
 import { type MessageContext, MessageListener } from '../../src/consumer/index.js';
 import { OperationsModule, TransactionalPublisher } from '../../src/index.js';
 import { LocalModule, type LocalOptions } from '../../src/local/index.js';
 import { readPublish } from '../../src/message/index.js';
 import { defineTopic, Producer, rawJson } from '../../src/producer/index.js';
 import { untilDelivered } from '../../src/testing/index.js';
+import { pgTransaction } from '../../src/transactions/index.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { until } from '../support/until.js';
 

@@ -4,9 +4,10 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/glob
 import { Queue, Worker } from 'bullmq';
 import { Client } from 'pg';
 import { inTransaction, mmmqConnection } from '../../src/bullmq/index.js';
-import { pgTransaction, PostgresDatabase, seemsDirect } from '../../src/common/postgres/index.js';
+import { PostgresDatabase, seemsDirect } from '../../src/common/postgres/index.js';
 import { APPLICATION_NAME } from '../../src/engines/postgres/connection-pool.js';
 import { Database } from '../../src/engines/postgres/database.js';
+import { pgTransaction } from '../../src/transactions/index.js';
 import { RoundTripProxy } from '../counts/support/round-trip.proxy.js';
 import { newSchemaName, postgresEngine, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';

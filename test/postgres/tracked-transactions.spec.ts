@@ -8,7 +8,6 @@ import { Test } from '@nestjs/testing';
 import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
 import { DataSource, type EntitySubscriberInterface } from 'typeorm';
 import { completeInTransaction, inTransaction } from '../../src/bullmq/index.js';
-import { callerTransaction, openTransaction, requireForCommit } from '../../src/core/index.js';
 import { InboxModule, migrateInbox } from '../../src/inbox/index.js';
 import {
   DurableOnEvent,
@@ -24,6 +23,7 @@ import {
   withTransaction,
 } from '../../src/index.js';
 import { untilDelivered, withMemoryStorage } from '../../src/testing/index.js';
+import { callerTransaction, openTransaction, requireForCommit } from '../../src/transactions/index.js';
 import { listenerOf } from '../inbox/support/inbox-application.js';
 import { LIBRARIES } from '../inbox/support/libraries.js';
 import { Gate } from '../support/gate.js';

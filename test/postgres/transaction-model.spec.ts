@@ -3,8 +3,6 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { Test, type TestingModule } from '@nestjs/testing';
 import { FlowProducer, Queue } from 'bullmq';
 import { Client } from 'pg';
-import type { OutboxTransaction } from '../../src/common/postgres/index.js';
-import { requireForCommit } from '../../src/core/index.js';
 import {
   MessageListener,
   MMMQ_CONNECTION,
@@ -15,6 +13,7 @@ import {
   withTransaction,
 } from '../../src/index.js';
 import { untilDelivered } from '../../src/testing/index.js';
+import { type OutboxTransaction, requireForCommit } from '../../src/transactions/index.js';
 import { array, boolean, constantFrom, integer, oneof, record, sample, SEED } from '../support/fast-check.js';
 import { Gate } from '../support/gate.js';
 import '../support/nestjs-cls.js';

@@ -8,10 +8,7 @@ import {
 import { activeTrace, type ActiveTrace, inMessageSpan, isTraced } from '../../common/telemetry/index.js';
 import {
   type AppendOptions,
-  callWithHandle,
-  callWithoutHandle,
   type CommittedMessage,
-  currentTransactionOf,
   ENGINE,
   settingsError,
   stagingOf,
@@ -31,6 +28,7 @@ import {
   readPublish,
   type TraceContext,
 } from '../../message/index.js';
+import { callWithHandle, callWithoutHandle, currentTransactionOf } from '../../transactions/index.js';
 import { DelayService } from '../delay/index.js';
 import { BROKER_SETTINGS, type WithSecrets } from '../settings/index.js';
 import { type TopicQueue, TopicQueueService } from '../topic-queue/index.js';

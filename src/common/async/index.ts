@@ -35,3 +35,4 @@ export { WaitEnd } from './wait-end.js';
 export { closedWhileConnecting, whenConnected } from './when-connected.js';
 export { elapsedMsOf, elapsedOriginOf, waitElapsed } from './elapsed-time.js';
 export { ignore } from './ignore.js';
+export { rejecting } from './rejecting.js';

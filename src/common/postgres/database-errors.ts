@@ -1,6 +1,3 @@
-import { TRANSACTION_ENDED } from '../../core/index.js';
-import { CALL_OUTLIVED, NoTransactionError } from './no-transaction.js';
-
 /** The COMMIT response was lost or reported ROLLBACK, so the changes may not be stored. */
 export class CommitFailedError extends Error {
   override readonly name = 'CommitFailedError';
@@ -60,25 +57,6 @@ function layersOf(error: unknown, depth: number): Record<string, unknown>[] {
   if (typeof error !== 'object' || error === null || depth > MAX_DEPTH) return [];
   const layer = error as Record<string, unknown>;
   return [layer, ...WRAPPERS.flatMap((name) => layersOf(layer[name], depth + 1))];
-}
-
-/** How the libraries and the inbox's handle reject a statement after the end of its transaction. */
-const CLOSED_HANDLE = [
-  /Transaction query already complete/,
-  /query runner (was )?already released/i,
-  /Transaction (already closed|not found)/,
-  /Transaction is already (committed|committing|rolled back)/,
-  /(commit|rollback) has been called on this transaction/,
-  /Cannot use a transaction operation after the transaction has ended/,
-  /the inbox transaction has ended/,
-];
-
-/** What to tell the caller if a write of a `MarkedTransaction` failed for lack of an open transaction. */
-export function missingTransaction(error: unknown): string | undefined {
-  if (error instanceof NoTransactionError) return error.message;
-  const { text } = serverErrorOf(error);
-  const hasEnded = text.includes(CALL_OUTLIVED) || CLOSED_HANDLE.some((pattern) => pattern.test(text));
-  return hasEnded ? TRANSACTION_ENDED : undefined;
 }
 
 /** SQLSTATE classes of transient failures: connection, resources, operator intervention, transaction rollback. */

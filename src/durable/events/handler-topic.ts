@@ -3,10 +3,11 @@ import { Logger } from '@nestjs/common';
 import { NodeReports } from '../../broker/dispatcher/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { type MessageContext, Reject, RetryLater } from '../../consumer/index.js';
-import { callerTransaction, ErrorCode, errorMessage, MmmqError, requireForCommit } from '../../core/index.js';
+import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { LOCAL_SETTINGS, type LocalSettings } from '../../local/index.js';
 import { keyProblem } from '../../message/index.js';
 import { ProduceIndeterminateError, Producer, ProduceRefusedError } from '../../producer/index.js';
+import { callerTransaction, requireForCommit } from '../../transactions/index.js';
 import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
 import {

@@ -1,19 +1,11 @@
 import { endsWithin, Loop, monotonicMs, pause } from '../../common/async/index.js';
-import {
-  KnownServer,
-  MarkedTransaction,
-  missingTransaction,
-  OtherServerError,
-  serverErrorOf,
-  SqlState,
-} from '../../common/postgres/index.js';
+import { KnownServer, OtherServerError, serverErrorOf, SqlState } from '../../common/postgres/index.js';
 import {
   type CommittedMessage,
   type Engine,
   ErrorCode,
   errorMessage,
   InvalidValueError,
-  isTransaction,
   type Leadership,
   type Membership,
   MmmqError,
@@ -22,6 +14,7 @@ import {
   type StagingTransaction,
   type StagedMessages,
 } from '../../core/index.js';
+import { isTransaction, MarkedTransaction, missingTransaction } from '../../transactions/index.js';
 import { textArray } from './array-values.js';
 import type { LogContext } from './postgres.topic-log.js';
 import { publishAhead } from './staged-ahead.js';

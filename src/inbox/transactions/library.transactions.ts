@@ -1,13 +1,14 @@
+import { CommitWatch } from '../../common/postgres/index.js';
+import { InvalidValueError } from '../../core/index.js';
 import {
-  CommitWatch,
   type DrizzleSql,
   drizzleTransaction,
   type DrizzleTransaction,
   hasMethod,
   knexTransaction,
   type KnexTransaction,
-  kyselyTransaction,
   type KyselyTransaction,
+  kyselyTransaction,
   type MikroOrmEntityManager,
   mikroOrmTransaction,
   prisma8Statement,
@@ -17,8 +18,7 @@ import {
   type SequelizeTransaction,
   type TypeOrmManager,
   typeOrmTransaction,
-} from '../../common/postgres/index.js';
-import { InvalidValueError } from '../../core/index.js';
+} from '../../transactions/index.js';
 import type { InboxQuery, InboxTransactions } from './inbox-transactions.port.js';
 import { ignoreConnectionError } from './pg.transactions.js';
 import { assertSource } from './source-check.js';

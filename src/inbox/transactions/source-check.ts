@@ -1,5 +1,5 @@
-import { hasMethodOf, type Library } from '../../common/postgres/index.js';
 import { InvalidValueError } from '../../core/index.js';
+import { hasMethodOf, type Library } from '../../transactions/index.js';
 
 /**
  * Fails at startup, because the first message would fail with a `TypeError` that names no cause.

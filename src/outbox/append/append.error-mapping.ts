@@ -1,6 +1,7 @@
-import { missingTransaction, serverErrorOf, SqlState } from '../../common/postgres/index.js';
+import { serverErrorOf, SqlState } from '../../common/postgres/index.js';
 import type { ValidatedEvent } from '../../contracts/index.js';
-import { ErrorCode, MmmqError, TRANSACTION_ENDED } from '../../core/index.js';
+import { ErrorCode, MmmqError } from '../../core/index.js';
+import { missingTransaction, TRANSACTION_ENDED } from '../../transactions/index.js';
 import {
   AppendFailedError,
   DuplicateEventError,

@@ -1,5 +1,6 @@
-import { quotedName, type AppendValue } from '../../common/postgres/index.js';
+import { quotedName } from '../../common/postgres/index.js';
 import type { ValidatedEvent } from '../../contracts/index.js';
+import type { AppendValue } from '../../transactions/index.js';
 
 /** Values shared by every append in a process. */
 export interface AppendSettings {

@@ -1,9 +1,3 @@
-import {
-  type CurrentTransaction,
-  MarkedTransaction,
-  type OutboxTransaction,
-  wrongHandle,
-} from '../../common/postgres/index.js';
 import { SafeObserver } from '../../common/telemetry/index.js';
 import type {
   EventDetails,
@@ -12,8 +6,17 @@ import type {
   PayloadByVersion,
   UntypedEventDraft,
 } from '../../contracts/index.js';
-import { callWithHandle, callWithoutHandle, currentTransactionOf, isTransaction } from '../../core/index.js';
 import type { EventTracing } from '../../publication/index.js';
+import {
+  callWithHandle,
+  callWithoutHandle,
+  type CurrentTransaction,
+  currentTransactionOf,
+  isTransaction,
+  MarkedTransaction,
+  type OutboxTransaction,
+  wrongHandle,
+} from '../../transactions/index.js';
 import { OutboxDisabledError, OutboxFullError, OutboxTransactionError } from './append.errors.js';
 import { toAppendError, type CommittedHash } from './append.error-mapping.js';
 import { appendText, appendValues, type AppendSettings } from './append.statement.js';

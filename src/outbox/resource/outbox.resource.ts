@@ -2,12 +2,12 @@ import {
   quotedName,
   SchemaCheck,
   serverErrorOf,
-  type OutboxTransaction,
   type PostgresDatabase,
   SqlState,
   type Statement,
 } from '../../common/postgres/index.js';
 import { errorMessage, shellWord } from '../../core/index.js';
+import type { OutboxTransaction } from '../../transactions/index.js';
 import { OutboxDatabaseError } from '../append/index.js';
 import { CDC_MIGRATION, MIGRATION_NAMES } from '../migrations-directory.js';
 import { OUTBOX_LAYOUT } from './outbox.layout.js';

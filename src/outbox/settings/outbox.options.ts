@@ -1,6 +1,7 @@
-import type { CurrentTransaction, DatabasePassword, OutboxTransaction } from '../../common/postgres/index.js';
+import type { DatabasePassword } from '../../common/postgres/index.js';
 import type { MetricsRegistry } from '../../common/telemetry/index.js';
 import type { MessagePublisher } from '../../publication/index.js';
+import type { CurrentTransaction, OutboxTransaction } from '../../transactions/index.js';
 import type { WhenFull } from '../backlog/index.js';
 import type { OperatorAuthorizer } from '../operator/index.js';
 import type { MmmqBrokerPublisherOptions } from '../publisher/index.js';

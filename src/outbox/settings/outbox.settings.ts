@@ -1,6 +1,6 @@
 import { isObject, OptionRules } from '../../common/options/index.js';
 import { checkedSchemaName, STARTUP_WAIT, type DatabaseOptions } from '../../common/postgres/index.js';
-import { CURRENT_TRANSACTION_RULE } from '../../core/index.js';
+import { CURRENT_TRANSACTION_RULE } from '../../transactions/index.js';
 import { WhenFull } from '../backlog/index.js';
 import { ConnectClient, type CdcSettings } from '../cdc/index.js';
 import type { OperatorAuthorizer } from '../operator/index.js';

@@ -1,6 +1,6 @@
 import type { WaitSignal } from '../../common/async/index.js';
-import type { MarkedTransaction } from '../../common/postgres/index.js';
 import type { StagingTransaction } from '../../core/index.js';
+import type { MarkedTransaction } from '../../transactions/index.js';
 import type { ArgumentsOf, OperationName, ResultOf } from './operations.js';
 import type { EventId, StoredCompletion } from './rules/index.js';
 import type { Allowance, QueueLimits } from './state/index.js';

@@ -1,5 +1,5 @@
-import { rowCountOf } from '../../common/postgres/marked-transaction.js';
 import type { StagingTransaction } from '../../core/index.js';
+import { rowCountOf } from '../../transactions/index.js';
 import type { NewJob } from '../model/index.js';
 import type { Question } from './answers.js';
 import { keyOf } from './row.codec.js';

@@ -1,14 +1,8 @@
 import { endsWithin } from '../../common/async/index.js';
-import {
-  KnownServer,
-  type MarkedTransaction,
-  missingTransaction,
-  OtherServerError,
-  serverErrorOf,
-  SqlState,
-} from '../../common/postgres/index.js';
+import { KnownServer, OtherServerError, serverErrorOf, SqlState } from '../../common/postgres/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import { writeFailure } from '../../engines/postgres/queues/index.js';
+import { type MarkedTransaction, missingTransaction } from '../../transactions/index.js';
 import type { AttemptId, StoredCompletion } from '../model/index.js';
 import { stringify } from '../protocol/index.js';
 import { childrenLinkOf } from './intake-links.js';

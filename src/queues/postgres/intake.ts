@@ -7,7 +7,7 @@ import {
   pause,
   setTimeout,
 } from '../../common/async/index.js';
-import type { MarkedTransaction } from '../../common/postgres/index.js';
+import type { MarkedTransaction } from '../../transactions/index.js';
 import {
   type AttemptId,
   type CallId,

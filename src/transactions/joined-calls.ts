@@ -1,13 +1,23 @@
-import { hasOptedOut } from './caller.js';
+import { rejecting } from '../common/async/index.js';
+import { ErrorCode, errorMessage, MmmqError, type StagingTransaction } from '../core/index.js';
 import { checkedTransaction, isTransaction, TRANSACTION_ENDED } from './current-transaction.js';
-import { errorMessage } from './error-text.js';
-import { ErrorCode, MmmqError } from './mmmq.error.js';
-import type { StagingTransaction } from './staging.port.js';
 import { scopeContext, type TransactionScope } from './transaction-scope.js';
+import { hasOptedOut } from './without-transaction.js';
 
 /*
  * Decides in which transaction a call writes, and when. Each function must be called before the call awaits anything.
  * Return its promise unchanged: it knows whether a rejection has been reported through the transaction.
+ *
+ *   State of the caller's scope   A `produce` or an `add`
+ *   none                          joins `currentTransaction`, untracked, or else stores directly
+ *   open                          joins, and the commit waits for it
+ *   open, in an ended parent      rejects
+ *   committing                    waits for the outcome; in a hook of the library, it joins while it still can;
+ *                                 under `withTransaction`, which never learns the outcome, it rejects
+ *   committed                     stores directly; after a savepoint, it follows the parent's state
+ *   rolled back                   rejects
+ *
+ * A scope goes from open to committing and committed, or from either of the first two to rolled back.
  */
 
 /** The option `currentTransaction`, if the call reads it. */
@@ -202,13 +212,4 @@ function rejectAsRolledBack(): Promise<never> {
   const rejection = Promise.reject(new MmmqError(ErrorCode.INVALID_VALUE, ROLLED_BACK));
   rejection.catch(() => undefined);
   return rejection;
-}
-
-/** Turns a throw into a rejection. Unlike an async function, it returns the same promise. */
-export function rejecting<Result>(start: () => Promise<Result>): Promise<Result> {
-  try {
-    return start();
-  } catch (error) {
-    return Promise.reject(error as Error);
-  }
 }

@@ -1,5 +1,5 @@
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
-import { CALL_OUTLIVED } from './no-transaction.js';
+import { CALL_OUTLIVED } from '../no-transaction.js';
 
 /*
  * While its connection is busy, a transaction of postgres.js puts each statement in a queue. It abandons that queue

@@ -1,5 +1,7 @@
-import { ErrorCode, MmmqError } from '../../core/index.js';
-import { hasMethod, libraryOf } from './libraries.js';
+import { serverErrorOf } from '../common/postgres/database-errors.js';
+import { ErrorCode, MmmqError } from '../core/index.js';
+import { TRANSACTION_ENDED } from './current-transaction.js';
+import { hasMethod, libraryOf } from './libraries/recognition.js';
 
 /** The text of the error of a call that has outlived its transaction. */
 export const CALL_OUTLIVED = 'mmmq: the transaction in which this call began has ended';
@@ -30,4 +32,23 @@ function kindOf(value: unknown): string {
   if (library !== undefined) return `an object of ${library}`;
   if (hasMethod(value, 'then')) return 'a promise';
   return typeof value === 'object' ? 'another object' : `a ${typeof value}`;
+}
+
+/** How the libraries and the inbox's handle reject a statement after the end of its transaction. */
+const CLOSED_HANDLE = [
+  /Transaction query already complete/,
+  /query runner (was )?already released/i,
+  /Transaction (already closed|not found)/,
+  /Transaction is already (committed|committing|rolled back)/,
+  /(commit|rollback) has been called on this transaction/,
+  /Cannot use a transaction operation after the transaction has ended/,
+  /the inbox transaction has ended/,
+];
+
+/** What to tell the caller if a write of a `MarkedTransaction` failed for lack of an open transaction. */
+export function missingTransaction(error: unknown): string | undefined {
+  if (error instanceof NoTransactionError) return error.message;
+  const { text } = serverErrorOf(error);
+  const hasEnded = text.includes(CALL_OUTLIVED) || CLOSED_HANDLE.some((pattern) => pattern.test(text));
+  return hasEnded ? TRANSACTION_ENDED : undefined;
 }

@@ -1,5 +1,5 @@
-import { ErrorCode, MmmqError } from './mmmq.error.js';
-import type { StagingTransaction } from './staging.port.js';
+import { ErrorCode, MmmqError, type StagingTransaction } from '../core/index.js';
+import { hasOptedOut } from './without-transaction.js';
 
 /** The rule of the option `currentTransaction`, wherever it is given. */
 export const CURRENT_TRANSACTION_RULE = 'must be a function, such as () => typeOrmTransaction(txHost.tx)';
@@ -45,4 +45,30 @@ export function checkedTransaction<Transaction>(
 
 function invalidValue(message: string): Error {
   return new MmmqError(ErrorCode.INVALID_VALUE, message);
+}
+
+/** Adds the remedy for a likely mistake: a `currentTransaction` that also returns its library's ordinary client. */
+export function joinFailure(error: unknown): unknown {
+  if (!(error instanceof MmmqError) || !error.message.endsWith(TRANSACTION_ENDED)) return error;
+  const remedy = 'If the call needs no transaction, let currentTransaction return undefined outside one';
+  return new MmmqError(error.code, `${error.message}. ${remedy}`, { cause: error.cause });
+}
+
+/** Whether a plain call that does not join should warn of that. It sends no statement, and never throws. */
+export function missesTransaction(current: () => StagingTransaction | undefined): boolean {
+  try {
+    const transaction = hasOptedOut() ? undefined : current();
+    return isTransaction(transaction) && transaction.isOpen?.() !== false;
+  } catch {
+    return false;
+  }
+}
+
+/** The warning for {@link missesTransaction}. */
+export function missedTransactionWarning(call: string, explicitCall: string): string {
+  return (
+    `${call} was called inside a transaction and does not join it, so a rollback does not undo it; use MmmqModule, ` +
+    `where it joins, or ${explicitCall}. If this is intended, wrap the call in withoutTransaction. ` +
+    'This warning is logged once'
+  );
 }

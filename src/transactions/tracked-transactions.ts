@@ -1,8 +1,7 @@
-import { withoutOptOut } from './caller.js';
+import { ErrorCode, MmmqError, type StagingTransaction } from '../core/index.js';
 import { isTransaction } from './current-transaction.js';
-import { ErrorCode, MmmqError } from './mmmq.error.js';
-import type { StagingTransaction } from './staging.port.js';
 import { inScopeContext, scopeContext, TransactionScope } from './transaction-scope.js';
+import { withoutOptOut } from './without-transaction.js';
 
 type Work = (...args: unknown[]) => Promise<unknown>;
 type SetClient = (client?: unknown) => void;

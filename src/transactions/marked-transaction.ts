@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
-import { type FinishedWrites, scopeContext } from '../../core/index.js';
-import { missingTransaction, serverErrorOf, SqlState } from './database-errors.js';
-import { type KnownServer, OtherServerError, THIS_SERVER } from './known-server.js';
-import { CALL_OUTLIVED } from './no-transaction.js';
-import type { AppendValue, OutboxTransaction } from './outbox-transaction.js';
+import { serverErrorOf, SqlState } from '../common/postgres/database-errors.js';
+import { type KnownServer, OtherServerError, THIS_SERVER } from '../common/postgres/known-server.js';
+import { CALL_OUTLIVED, missingTransaction } from './no-transaction.js';
+import { type FinishedWrites, scopeContext } from './transaction-scope.js';
+import type { AppendValue, OutboxTransaction } from './transaction.port.js';
 
 /** No adapter returns this many rows by accident, so the count shows whether it passes results on. */
 const MARK_ROWS = 3;

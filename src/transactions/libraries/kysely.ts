@@ -1,4 +1,23 @@
-import { CALL_OUTLIVED } from './no-transaction.js';
+import { CALL_OUTLIVED, wrongHandle } from '../no-transaction.js';
+import type { OutboxTransaction } from '../transaction.port.js';
+import { failing, fieldOf } from './handles.js';
+import { hasMethod } from './recognition.js';
+
+/** The `trx` of Kysely's `db.transaction().execute`, or of `db.startTransaction`. */
+export interface KyselyTransaction {
+  withoutPlugins(): { executeQuery(query: never): Promise<unknown> };
+}
+
+/** `db.transaction().execute((trx) => outbox.append(kyselyTransaction(trx), draft))` */
+export function kyselyTransaction(transaction: KyselyTransaction): OutboxTransaction {
+  if (!hasMethod(transaction, 'withoutPlugins'))
+    return failing(() => wrongHandle('kyselyTransaction', transaction, 'the trx of db.transaction().execute(…)'));
+  const is = (name: string): boolean => fieldOf(transaction, name) === true;
+  return {
+    query: kyselyQueryOf(transaction),
+    isOpen: () => is('isTransaction') && !is('isCommitted') && !is('isRolledBack'),
+  };
+}
 
 /*
  * A Kysely transaction runs its statements from a queue. Older versions, such as 0.27.6 and 0.28.8, send COMMIT and
@@ -65,7 +84,7 @@ const histories = new WeakMap<Connection, History>();
 const sightings = new WeakMap<Executor, Sighting>();
 
 /** Returns what runs a statement in the handle's own transaction, or not at all. No plugin can rewrite its rows. */
-export function kyselyQueryOf(handle: KyselyHandle): (sql: string, parameters: readonly unknown[]) => Promise<unknown> {
+function kyselyQueryOf(handle: KyselyHandle): (sql: string, parameters: readonly unknown[]) => Promise<unknown> {
   const first = handle.getExecutor?.();
   if (first !== undefined) sightingOf(first);
   return async (sql, parameters) => {

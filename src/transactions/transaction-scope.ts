@@ -2,8 +2,7 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 // Unlike the globals, these keep running under Jest's fake timers.
 import { clearTimeout, setTimeout } from 'node:timers';
 import { setImmediate } from 'node:timers/promises';
-import { ErrorCode, MmmqError } from './mmmq.error.js';
-import type { StagingTransaction } from './staging.port.js';
+import { ErrorCode, MmmqError, type StagingTransaction } from '../core/index.js';
 
 /** Who has opened a scope. That decides where a call gets its handle. */
 export type ScopeSource =

@@ -1,0 +1,85 @@
+import { CALL_OUTLIVED, wrongHandle } from '../no-transaction.js';
+import type { OutboxTransaction } from '../transaction.port.js';
+import { failing, startNow } from './handles.js';
+import { hasMethod } from './recognition.js';
+import { templateOf } from './sql-template.js';
+
+/** The client that an interactive transaction of Prisma 6 or 7 passes to its callback. */
+export interface PrismaTransaction {
+  $executeRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown>;
+}
+
+/** Versions of Prisma with nested transactions store a {@link PrismaScope} under this key. */
+const PRISMA_SCOPE: unique symbol = Symbol.for('prisma.client.transaction.scope_context');
+
+interface PrismaScope {
+  readonly scopeId: string;
+  /** The ids of the open transactions, from the outermost. */
+  readonly scopeState?: { readonly stack?: readonly string[] };
+}
+
+/**
+ * `prisma.$transaction((tx) => outbox.append(prismaTransaction(tx), draft))`. The transaction must be interactive,
+ * because the array form has no handle. With Prisma 8, pass the `tx` of `db.transaction`.
+ */
+export function prismaTransaction(transaction: PrismaTransaction | Prisma8Transaction): OutboxTransaction {
+  if (hasMethod(transaction, '$executeRawUnsafe')) return prismaClientTransaction(transaction as PrismaTransaction);
+  const tx = transaction as Prisma8Transaction;
+  if (!hasMethod(tx?.raw, 'sql'))
+    return failing(() => wrongHandle('prismaTransaction', tx, 'the tx of an interactive transaction'));
+  return {
+    query: async (text, values) => {
+      const plan = prisma8Statement(tx, text, values).affectedCount().build();
+      return (await tx.execute(plan as never)).affectedRows;
+    },
+    isOpen: () => !hasMethod(tx, 'close'),
+  };
+}
+
+function prismaClientTransaction(transaction: PrismaTransaction): OutboxTransaction {
+  // Safe despite the name: the SQL is fixed and the values are bound. A raw query would fail on the function's result
+  // type.
+  const run: OutboxTransaction['query'] = (text, values) =>
+    startNow(() => transaction.$executeRawUnsafe(text, ...values));
+  const scope = (transaction as { readonly [PRISMA_SCOPE]?: PrismaScope })[PRISMA_SCOPE];
+  const depthOf = (): number => scope?.scopeState?.stack?.indexOf(scope.scopeId) ?? 0;
+  return {
+    query: async (text, values) => {
+      if (depthOf() === 0) return run(text, values);
+      // Prisma delays each statement by a tick, so the rollback of a nested transaction can get ahead of a call's mark.
+      // After one more round trip, such a rollback has finished.
+      await run('SELECT 1', []);
+      if (depthOf() < 0) throw new Error(CALL_OUTLIVED);
+      return run(text, values);
+    },
+    isOpen: () => !hasMethod(transaction, '$connect'),
+    nestingDepth: () => scope?.scopeState?.stack?.length ?? 0,
+  };
+}
+
+/** The `tx` that `db.transaction` of Prisma 8 passes to its callback. */
+export interface Prisma8Transaction {
+  readonly raw: { sql(strings: TemplateStringsArray, ...values: never[]): Prisma8Statement };
+  query(plan: never): PromiseLike<unknown>;
+  execute(plan: never): PromiseLike<{ readonly affectedRows: number }>;
+}
+
+/** Prisma 8 runs a statement only after its result is declared. */
+export interface Prisma8Statement {
+  affectedCount(): { build(): unknown };
+  returnsRow(columns: never): { build(): unknown };
+}
+
+/** @param text SQL with the parameters `$1`, `$2`, …, each used once and in order */
+export function prisma8Statement(
+  transaction: Prisma8Transaction,
+  text: string,
+  values: readonly unknown[],
+): Prisma8Statement {
+  // Prisma infers a parameter's type from its value, so it cannot bind null.
+  const withNulls = text.replaceAll(/\$(\d+)/g, (name, number) =>
+    values[Number(number) - 1] === null ? 'NULL' : name,
+  );
+  const bound = values.filter((value) => value !== null);
+  return transaction.raw.sql(templateOf(withNulls), ...(bound as never[]));
+}
