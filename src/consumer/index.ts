@@ -77,5 +77,12 @@ export { ListenerExplorer } from './listener.explorer.js';
 /** @internal */
 export { listenerNameProblem } from './message-listener.decorator.js';
 /** @internal */
-export { invoke, moduleRefOf, type ProvidedObject, providedObjects, resolveInScope } from './provided-objects.js';
+export {
+  invoke,
+  moduleRefOf,
+  type ProvidedObject,
+  distinctProvidedObjects,
+  providedObjects,
+  resolveInScope,
+} from './provided-objects.js';
 export type { RouteDecoratorOptions } from '../common/http/index.js';

@@ -10,7 +10,7 @@ import { BROADCASTS, type Listener, type ListenerSource } from './listener.js';
 import { ListenerPipeline } from './listener.pipeline.js';
 import { ListenerRouter } from './listener.router.js';
 import { declarationsOf } from './message-listener.decorator.js';
-import { type ProvidedObject, providedObjects } from './provided-objects.js';
+import { type ProvidedObject, distinctProvidedObjects } from './provided-objects.js';
 
 /** Finds the `@MessageListener` methods of all providers and controllers of the application. */
 @Injectable()
@@ -68,7 +68,8 @@ export class ListenerExplorer implements ListenerSource, OnModuleInit {
    * @throws {MmmqError} if a listener cannot be called, or one of its enhancers would not run
    */
   private all(): readonly Listener[] {
-    return [...providedObjects(this.discovery).flatMap((provided) => this.listenersOf(provided)), ...this.added];
+    const objects = distinctProvidedObjects(this.discovery, (prototype) => declarationsOf(prototype).length > 0);
+    return [...objects.flatMap((provided) => this.listenersOf(provided)), ...this.added];
   }
 
   private listenersOf({ wrapper, prototype, instance }: ProvidedObject): Listener[] {

@@ -1,5 +1,6 @@
 import { type ContextId, type DiscoveryService, ModuleRef } from '@nestjs/core';
 import { isObservable, lastValueFrom } from 'rxjs';
+import { distinctObjects } from '../common/injection/index.js';
 import type { Wrapper } from './listener.js';
 
 type Members = Record<string, unknown>;
@@ -12,9 +13,20 @@ export interface ProvidedObject {
   readonly instance?: Members | undefined;
 }
 
-/** Returns each object once, even if it is provided under several tokens. Call it after all providers exist. */
+/**
+ * Returns each wanted object once, even if it is provided under several tokens. Call it after all providers exist.
+ * @param isWanted keeps the application's other objects out of the comparison, which touches a proxy
+ */
+export function distinctProvidedObjects(
+  discovery: DiscoveryService,
+  isWanted: (prototype: Members) => boolean,
+): readonly ProvidedObject[] {
+  const wanted = providedObjects(discovery).filter(({ prototype }) => isWanted(prototype));
+  return distinctObjects(wanted, ({ instance, wrapper }) => instance ?? wrapper);
+}
+
+/** Call it after all providers exist. An object that has several tokens may be listed for each. */
 export function providedObjects(discovery: DiscoveryService): readonly ProvidedObject[] {
-  const seen = new Set<object>();
   const wrappers = [...discovery.getProviders(), ...discovery.getControllers()];
   // Class providers come first, because their module holds the enhancers.
   wrappers.sort((a, b) => Number(a.isNotMetatype) - Number(b.isNotMetatype));
@@ -27,8 +39,7 @@ export function providedObjects(discovery: DiscoveryService): readonly ProvidedO
     }
     const instance: unknown = wrapper.instance;
     // Skips modules without an instance and factories that returned nothing.
-    if (typeof instance !== 'object' || instance === null || seen.has(instance)) return [];
-    seen.add(instance);
+    if (typeof instance !== 'object' || instance === null) return [];
     const prototype = Object.getPrototypeOf(instance) as Members | null;
     return prototype === null ? [] : [{ wrapper, prototype, instance: instance as Members }];
   });

@@ -1,5 +1,11 @@
 import { ContextIdFactory, DiscoveryService, type ModulesContainer } from '@nestjs/core';
-import { invoke, moduleRefOf, type ProvidedObject, providedObjects, resolveInScope } from '../consumer/index.js';
+import {
+  invoke,
+  moduleRefOf,
+  type ProvidedObject,
+  distinctProvidedObjects,
+  resolveInScope,
+} from '../consumer/index.js';
 import { settingsError } from '../core/index.js';
 import { runAsHandler, type Trigger } from './current-handler.js';
 import { declarationsOf, type HandlerDeclaration } from './declarations.js';
@@ -53,7 +59,8 @@ export class DurableHandler<Declaration extends HandlerDeclaration = HandlerDecl
 export function findHandlers(modules: ModulesContainer): readonly DurableHandler[] {
   // In lower case, because topics that differ only in case cannot coexist.
   const byName = new Map<string, DurableHandler>();
-  for (const handler of providedObjects(new DiscoveryService(modules)).flatMap(handlersOf)) {
+  const objects = distinctProvidedObjects(new DiscoveryService(modules), (each) => declarationsOf(each).size > 0);
+  for (const handler of objects.flatMap(handlersOf)) {
     const known = byName.get(handler.name.toLowerCase());
     if (known === undefined) byName.set(handler.name.toLowerCase(), handler);
     else if (areStacked(known, handler)) known.declarations.push(...handler.declarations);

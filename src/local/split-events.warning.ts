@@ -32,7 +32,7 @@ export function warnOfSplitEvents(modules: ModulesContainer, patterns: readonly 
 
 function* onEventMethods(modules: ModulesContainer): Iterable<{ readonly label: string; readonly event: string }> {
   const scanner = new MetadataScanner();
-  for (const { prototype } of providedObjects(new DiscoveryService(modules))) {
+  for (const prototype of new Set(providedObjects(new DiscoveryService(modules)).map((each) => each.prototype))) {
     for (const method of scanner.getAllMethodNames(prototype)) {
       const declared = (Reflect.getMetadata(ON_EVENT_METADATA, prototype[method] as object) ?? []) as {
         event: unknown;

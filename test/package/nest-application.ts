@@ -23,7 +23,7 @@ const OPTIONAL_PEERS = ['ajv@8', 'ajv-formats@3', 'class-validator', 'class-tran
 const queuePackages = (major: number) => (major === 10 ? ['bullmq@5'] : ['bullmq@6', `@nestjs/bullmq@${major}`]);
 
 const ordinaryPackages = (major: number) =>
-  major < 12 ? ['@nestjs/schedule@6'] : ['@nestjs/schedule@12', '@nestjs/platform-node@12'];
+  major < 12 ? ['@nestjs/schedule@6'] : ['@nestjs/schedule@12', '@nestjs/platform-node@12', '@nestjs/observe@0.3.3'];
 
 /** What the application's main.ts prints. */
 export const MAIN_OUTPUT = {

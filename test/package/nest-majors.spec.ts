@@ -124,8 +124,10 @@ describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major)
     let alone: unknown;
 
     /** Also fails if the process does not exit by itself, or prints a warning. */
-    async function observe(place: string) {
-      const { stdout, stderr } = await app.run(['node', main, place, ...platforms], { cwd: await newDirectory() });
+    async function observe(place: string, mode = 'plain') {
+      const { stdout, stderr } = await app.run(['node', main, place, mode, ...platforms], {
+        cwd: await newDirectory(),
+      });
       expect(stderr).toBe('');
       return JSON.parse(stdout);
     }
@@ -145,6 +147,12 @@ describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major)
         patches: WRAPPED,
       });
     });
+
+    if (major >= 12)
+      it('observes no change with the instrument of @nestjs/observe', async () => {
+        const { shop, statuses } = await observe('last', 'instrumented');
+        expect({ shop, statuses }).toEqual({ shop: alone, statuses: platforms.map(() => [200, 200]) });
+      });
   });
 
   it('compiles with tsc and runs', async () => {

@@ -1,5 +1,6 @@
 import { Inject, Injectable, Optional, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
 import { DiscoveryService, ModulesContainer } from '@nestjs/core';
+import { distinctObjects } from '../../common/injection/index.js';
 import { Lifecycle } from '../../common/lifecycle/index.js';
 import {
   DEAD_LETTER_PREFIX,
@@ -122,17 +123,17 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
 
   /** Returns each dispatcher once, even if it is provided under several tokens. */
   private discover(): readonly Dispatcher[] {
-    const found = new Set<Dispatcher>();
+    const found: Dispatcher[] = [];
     for (const wrapper of this.discovery.getProviders()) {
       // Request-scoped and transient providers have no single instance to run.
       if (!wrapper.isDependencyTreeStatic() || wrapper.isTransient) continue;
       const instance: unknown = wrapper.instance;
-      if (instance instanceof Dispatcher) found.add(instance);
+      if (instance instanceof Dispatcher) found.push(instance);
       if (!(instance instanceof DispatcherGroup)) continue;
-      for (const dispatcher of instance.dispatchers) found.add(dispatcher);
+      found.push(...instance.dispatchers);
       this.hasListeners ||= instance.isOfListeners;
     }
-    return [...found];
+    return distinctObjects(found);
   }
 }
 

@@ -1,7 +1,7 @@
 import { type DynamicModule, type InjectionToken, Logger, Module, type Provider, type Type } from '@nestjs/common';
 import { ModuleRef, ModulesContainer } from '@nestjs/core';
 import { EventEmitter2, EventEmitterModule, EventEmitterReadinessWatcher } from '@nestjs/event-emitter';
-import { injected, moduleRefOf } from '../../common/injection/index.js';
+import { injected, isSameObject, moduleRefOf } from '../../common/injection/index.js';
 import { Layer, Lifecycle, modulesWith, providersOf } from '../../common/lifecycle/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { errorMessage } from '../../core/index.js';
@@ -92,7 +92,7 @@ function loaderFactory(loader: Type): Factory {
     const emitter = await injected<Partial<EventEmitter2>>(own, EventEmitter2);
     const others = modulesWith(modules, loader).map((module) => injected(moduleRefOf(module), EventEmitter2));
     // A test that overrides the emitter with a class or a factory gives each module its own, and each needs a loader.
-    if ((await Promise.all(others)).includes(emitter)) return {};
+    if ((await Promise.all(others)).some((other) => isSameObject(other, emitter))) return {};
     if (emitter.on !== undefined && emitter.removeAllListeners !== undefined) return own.create(loader);
     // The loader would fail on a mock such as `{ emit }`.
     (await injected<Partial<EventEmitterReadinessWatcher>>(own, EventEmitterReadinessWatcher)).setReady?.();

@@ -44,7 +44,7 @@ const logger = new SafeLogger(new Logger('Shutdown'));
  * on the imports, and Nest calls none after a failed startup.
  */
 export class Lifecycle {
-  private static readonly ofApplications = new WeakMap<ModulesContainer, Lifecycle>();
+  private static readonly ofApplications = new WeakMap<object, Lifecycle>();
   private static isInstalled = false;
   private readonly layers: Part[][] = Object.values(Layer).map(() => []);
   /** The hooks that Nest is calling now. */
@@ -54,10 +54,12 @@ export class Lifecycle {
   static of(modules: ModulesContainer): Lifecycle {
     const { ofApplications } = Lifecycle;
     if (!Lifecycle.isInstalled)
-      wrapHookCallers((given, hook, callHooks) => ofApplications.get(given)?.around(hook, callHooks) ?? callHooks());
+      wrapHookCallers(
+        (given, hook, callHooks) => ofApplications.get(keyOf(given))?.around(hook, callHooks) ?? callHooks(),
+      );
     Lifecycle.isInstalled = true;
-    const lifecycle = ofApplications.get(modules) ?? new Lifecycle();
-    ofApplications.set(modules, lifecycle);
+    const lifecycle = ofApplications.get(keyOf(modules)) ?? new Lifecycle();
+    ofApplications.set(keyOf(modules), lifecycle);
     return lifecycle;
   }
 
@@ -162,6 +164,12 @@ export class Lifecycle {
     for (const part of this.layers.flat().toReversed()) await loggingFailure(() => part.close?.());
     endShutdown(this);
   }
+}
+
+/** An instrument may wrap the injected container in a proxy, but not the modules in it. */
+function keyOf(modules: ModulesContainer): object {
+  const [first] = modules.values();
+  return first ?? modules;
 }
 
 /** One part's failure must not keep the store open. */

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { DiscoveryService } from '@nestjs/core';
 import type { Observable } from 'rxjs';
 import { ignore } from '../../common/async/index.js';
-import { providedObjects } from '../../consumer/index.js';
+import { distinctProvidedObjects } from '../../consumer/index.js';
 import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
 import type { EventsHandlerDeclaration } from './event.decorators.js';
@@ -32,9 +32,9 @@ export function connect(handlers: readonly DurableHandler<EventsHandlerDeclarati
   for (const type of subscriptions.flatMap(({ declaration }) => declaration.events))
     if (!Reflect.hasOwnMetadata(EVENT_METADATA, type))
       Reflect.defineMetadata(EVENT_METADATA, { id: randomUUID() }, type);
-  for (const { prototype, instance } of providedObjects(new DiscoveryService(host.modules)))
-    if (instance !== undefined && BUS_METHODS.every((method) => method in prototype))
-      new BusBridge(instance as unknown as EventBus, subscriptions).attach();
+  const isBus = (prototype: object): boolean => BUS_METHODS.every((method) => method in prototype);
+  for (const { instance } of distinctProvidedObjects(new DiscoveryService(host.modules), isBus))
+    if (instance !== undefined) new BusBridge(instance as unknown as EventBus, subscriptions).attach();
 }
 
 /** It wraps the bus and not its publisher, which the application may replace at any time. */

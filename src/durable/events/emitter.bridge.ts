@@ -1,5 +1,6 @@
 import { EventEmitter2 } from '@nestjs/event-emitter';
 import { ignore } from '../../common/async/index.js';
+import { distinctObjects } from '../../common/injection/index.js';
 import { modulesWith } from '../../common/lifecycle/index.js';
 import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
@@ -14,7 +15,7 @@ export function connect(handlers: readonly DurableHandler<OnEventDeclaration>[],
     (module) => module.getProviderByKey<EventEmitter2 | undefined>(EventEmitter2).instance,
   );
   // A test may have replaced the emitter with a mock.
-  for (const emitter of new Set(emitters))
+  for (const emitter of distinctObjects(emitters))
     if (emitter instanceof EventEmitter2) new EmitterBridge(emitter, subscriptions).attach();
 }
 

@@ -1,4 +1,4 @@
-// Usage: main.js <none|first|last> <platform>...
+// Usage: main.js <none|first|last> <plain|instrumented> <platform>...
 // Runs the shop with mmmq at that place among its imports, and prints what the shop can observe.
 import type { DynamicModule, ExecutionContext } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -8,7 +8,9 @@ import { SchedulerRegistry } from '@nestjs/schedule';
 import { watchPatches } from './patches';
 import { journal, Prices, shopBetween } from './shop.module';
 
-const [place, ...platforms] = process.argv.slice(2);
+const [place, mode, ...platforms] = process.argv.slice(2);
+// Only the package's module starts an agent, and it is not imported.
+const instrument = mode === 'plain' ? undefined : require('@nestjs/observe').createObserveModule().ObserveInstrument;
 const patches = watchPatches();
 const mmmq: typeof import('mmmq') | undefined = place === 'none' ? undefined : require('mmmq');
 const patchesOnImport = patches();
@@ -30,7 +32,7 @@ const REQUESTS: [path: string, body?: string][] = [
 async function create(platform: string, imports: DynamicModule[]): Promise<NestExpressApplication> {
   const shop = place === 'first' ? shopBetween(imports, []) : shopBetween([], imports);
   const adapter = new (require(`@nestjs/platform-${platform.toLowerCase()}`)[`${platform}Adapter`])();
-  const options = { logger: false as const, rawBody: true, abortOnError: false };
+  const options = { logger: false as const, rawBody: true, abortOnError: false, instrument };
   const app = await NestFactory.create<NestExpressApplication>(shop, adapter, options);
   if (platform === 'Express')
     app.set('query parser', 'simple').set('strict routing', true).set('case sensitive routing', true);
@@ -65,7 +67,8 @@ async function observe(platform: string) {
   await prices.emitter.emitAsync('price.changed');
   const running = {
     responses: await Promise.all(REQUESTS.map(([path, body]) => send(`${api}/${path}`, body))),
-    hasOneEmitter: app.get(EventEmitter2) === prices.emitter,
+    // An instrument gives each provider of the emitter a proxy of its own, whose `valueOf` returns the target.
+    hasOneEmitter: app.get(EventEmitter2).valueOf() === prices.emitter.valueOf(),
     maxListeners: prices.emitter.getMaxListeners(),
     events: prices.emitter.eventNames(),
     cronJobs: [...app.get(SchedulerRegistry).getCronJobs().keys()],
