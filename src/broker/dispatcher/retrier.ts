@@ -20,6 +20,7 @@ export interface Retry {
   /** Whether a listener asked for the wait, which is then not logged as a failure. */
   readonly isDeferral?: boolean | undefined;
   readonly response?: ResponseExcerpt | undefined;
+  readonly error?: Problem['error'];
 }
 
 /** The worker that a {@link Retrier} waits for. */
@@ -107,8 +108,8 @@ export class Retrier {
     if (this.problem !== undefined) this.problem = { reason: this.problem.reason, atMs: this.problem.atMs };
   }
 
-  private note({ problem, response }: Retry): void {
-    this.problem = { reason: problem, atMs: this.runtime.clock.now(), response };
+  private note({ problem, response, error }: Retry): void {
+    this.problem = { reason: problem, atMs: this.runtime.clock.now(), response, error };
     this.isStuck = true;
     this.worker.onProblem?.();
   }

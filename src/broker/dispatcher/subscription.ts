@@ -41,6 +41,8 @@ export interface Problem {
   readonly atMs: number;
   /** Dropped when the worker moves on. */
   readonly response?: ResponseExcerpt | undefined;
+  /** The reason of a NACK whose response is gone, as after a restart. It may quote a message, so never log it. */
+  readonly error?: string | undefined;
 }
 
 /** A message from its first failure until it is finished. */

@@ -1,13 +1,15 @@
 import type { Dispatcher } from '../dispatcher.js';
 import type { DispatcherRun } from '../dispatcher-run.js';
 import type { OverdueCall } from '../running-requests.js';
-import type { WorkerCounters, WorkerStatus } from '../subscription.js';
+import type { Problem, WorkerCounters, WorkerStatus } from '../subscription.js';
 import type { DispatcherRecords } from './dispatcher-records.js';
 import type { NodeReports } from './node-reports.js';
 
 const SECTION = 'dispatchers';
 /** For all dispatchers of a node together. It keeps a report far below the size limit of a control entry. */
 const MAX_STATUS_CHARACTERS = 64 * 1024;
+/** Beyond that, for one message of each further dispatcher. One outage can fail all handlers of an application. */
+const RESERVE_CHARACTERS = 64 * 1024;
 const MAX_STUCK = 20;
 
 /** What one node knows about one dispatcher. */
@@ -143,8 +145,8 @@ export class DispatcherReports {
     const waiting = stuck.reduce((sum, [, status]) => sum + waitingIn(status), 0);
     const statuses: [string, WorkerStatus][] = [];
     for (const [topic, status] of [...stuck, ...ahead]) {
-      if (budget.characters <= 0) break;
-      statuses.push([topic, abridged(status)]);
+      if (budget.characters <= (statuses.length === 0 ? -RESERVE_CHARACTERS : 0)) break;
+      statuses.push([topic, abridged(status, budget.characters > 0 ? MAX_STUCK : 1)]);
       budget.characters -= JSON.stringify(statuses.at(-1)).length;
     }
     const unlistedStuck = Math.max(0, stuck.length - statuses.length);
@@ -160,9 +162,13 @@ export function waitingIn({ waiting = 0, stuck }: WorkerStatus): number {
 }
 
 /** The topic's latest problem keeps its response. */
-function abridged(status: WorkerStatus): WorkerStatus {
+function abridged(status: WorkerStatus, maxStuck: number): WorkerStatus {
   const stuck = status.stuck
-    .slice(0, MAX_STUCK)
-    .map(({ problem, ...head }) => ({ ...head, problem: problem && { reason: problem.reason, atMs: problem.atMs } }));
+    .slice(0, maxStuck)
+    .map(({ problem, ...head }) => ({ ...head, problem: problem && withoutResponse(problem) }));
   return { ...status, stuck };
+}
+
+function withoutResponse({ reason, atMs, response, error }: Problem): Problem {
+  return { reason, atMs, error: response?.reason ?? error };
 }

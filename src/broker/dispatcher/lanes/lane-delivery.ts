@@ -3,6 +3,7 @@ import { errorMessage, isTrimmed, type LogEntry } from '../../../core/index.js';
 import { logPrefix, type Terms, termsOf } from '../terms.js';
 import { MessageSender } from '../message.sender.js';
 import { isHalted } from '../directives.js';
+import { problemIn } from '../retries/failures.js';
 import type { RetryNote } from '../retries/retry-record.js';
 import { Retrier, type Retry, type RetryingWorker } from '../retrier.js';
 import type { StuckHead, WorkerCounters } from '../subscription.js';
@@ -137,7 +138,7 @@ export class LaneDelivery implements RetryingWorker {
 
   /** Like {@link run}, for a parked lane that is due. The caller holds no permit. */
   async resume(note: RetryNote): Promise<void> {
-    this.retrier.problem = { reason: note.problem, atMs: note.history.at(-1)?.at ?? note.firstFailedAt };
+    this.retrier.problem = problemIn(note);
     if (await this.waitToResend(await this.delivery.recall(this.offset, note))) await this.run();
   }
 

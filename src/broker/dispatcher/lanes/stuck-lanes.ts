@@ -1,6 +1,7 @@
 import { elapsedMsOf, waitElapsed, WaitEnd } from '../../../common/async/index.js';
 import { ITEM_BYTES, MEMORY_BUDGETS } from '../../../common/options/index.js';
 import { isHalted } from '../directives.js';
+import { problemIn } from '../retries/failures.js';
 import type { RetryNote } from '../retries/retry-record.js';
 import type { Problem, StuckHead } from '../subscription.js';
 import type { DeliveryDependencies } from '../delivery.dependencies.js';
@@ -78,11 +79,11 @@ export class StuckLanes {
   }
 
   /** A lane that an earlier process has parked. */
-  onRestored({ offset, key, attempts, firstFailedAt, crashes, problem, history }: RetryNote, waitMs: number): void {
+  onRestored(note: RetryNote, waitMs: number): void {
+    const { offset, key, attempts, firstFailedAt, crashes } = note;
     const counts = { attempts, firstFailedAt, crashes: crashes || undefined };
     const nextTryAt = this.deps.runtime.clock.now() + waitMs;
-    const atMs = history.at(-1)?.at ?? firstFailedAt;
-    this.sample({ offset, key: key ?? undefined, ...counts, nextTryAt, problem: { reason: problem, atMs } });
+    this.sample({ offset, key: key ?? undefined, ...counts, nextTryAt, problem: problemIn(note) });
   }
 
   onRevived(delivery: LaneDelivery, table: LaneTable): void {

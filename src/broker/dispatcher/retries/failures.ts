@@ -3,7 +3,8 @@ import { truncateReason } from '../../../core/index.js';
 import type { FailedAttempt } from '../../../message/index.js';
 import type { Retry } from '../retrier.js';
 import type { DeliveryDependencies } from '../delivery.dependencies.js';
-import { termsOf } from '../terms.js';
+import type { Problem } from '../subscription.js';
+import { describesNack, termsOf } from '../terms.js';
 import { crashLimitOf, crashText, isolationMsOf } from './crash-rules.js';
 import type { RetryNote } from './retry-record.js';
 
@@ -71,7 +72,7 @@ export class Failures {
     }
     const leftMs = isDue || note === undefined ? 0 : remainingMs(note, runtime.clock.now(), dispatcher.backoff.maxMs);
     if (note !== undefined && leftMs > 0) {
-      const retry = { run: 1, waitMs: leftMs, problem: note.problem };
+      const retry = { run: 1, waitMs: leftMs, problem: note.problem, error: problemIn(note).error };
       if (note.key === this.key) this.saved = Promise.resolve(true);
       else this.keep(retry);
       return retry;
@@ -186,4 +187,12 @@ export class Failures {
 /** What is left of a stored wait. It is at most the whole wait, and follows a lower `backoff.maxMs` with its jitter. */
 export function remainingMs({ dueAt, waitMs }: RetryNote, nowMs: number, maxMs: number): number {
   return Math.max(0, Math.min(dueAt - nowMs, waitMs, Math.ceil(maxMs * 1.1)));
+}
+
+/** The last failure that a note records. */
+export function problemIn({ problem: reason, history, firstFailedAt }: RetryNote): Problem {
+  const last = history.at(-1);
+  // Every other problem already has its error in its text.
+  const hasOwnError = last !== undefined && describesNack(reason) && !reason.includes(last.error);
+  return { reason, atMs: last?.at ?? firstFailedAt, error: hasOwnError ? last.error : undefined };
 }

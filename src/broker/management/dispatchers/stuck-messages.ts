@@ -19,7 +19,9 @@ export function stuckIn(status: WorkerStatus | undefined, calls: readonly Overdu
   for (const failed of status?.stuck ?? []) {
     // Another node reports the response only with the topic's latest problem.
     const isLatest =
-      failed.problem?.atMs === status?.problem?.atMs && failed.problem?.reason === status?.problem?.reason;
+      failed.problem?.atMs === status?.problem?.atMs &&
+      failed.problem?.reason === status?.problem?.reason &&
+      (failed.problem?.error === undefined || failed.problem.error === status?.problem?.response?.reason);
     const problem =
       failed.problem === undefined || (isLatest && failed.problem.response === undefined)
         ? status?.problem
@@ -58,10 +60,13 @@ export function stuckMessageOf(
   };
 }
 
-export function problemOf({ reason, atMs, response }: Problem, { target }: DispatcherRequest): DeliveryProblem {
+export function problemOf(
+  { reason, atMs, response, error = response?.reason }: Problem,
+  { target }: DispatcherRequest,
+): DeliveryProblem {
   const isLocal = target === String(LOCAL_TARGET) || undefined;
   return {
-    reason: response?.reason === undefined ? reason : `${reason}: ${response.reason}`,
+    reason: error === undefined ? reason : `${reason}: ${error}`,
     atMs,
     answer: response && { status: response.status, body: response.body, ...(isLocal && { isLocal }) },
   };
