@@ -29,7 +29,7 @@ function placesOf(command: Command, path: string): Place[] {
   const options = command.createHelp().visibleOptions(command);
   const place: Place = {
     path,
-    words: [...command.commands.map((each) => each.name()), ...(command.registeredArguments[0]?.argChoices ?? [])],
+    words: [...command.commands.flatMap(namesOf), ...(command.registeredArguments[0]?.argChoices ?? [])],
     flags: options.flatMap(({ long }) => long ?? []),
     values: options
       .filter(({ required }) => required)
@@ -37,7 +37,14 @@ function placesOf(command: Command, path: string): Place[] {
         [short, long].flatMap((flag) => (flag === undefined ? [] : { flag, choices })),
       ),
   };
-  return [place, ...command.commands.flatMap((each) => placesOf(each, `${path} ${each.name()}`))];
+  return [
+    place,
+    ...command.commands.flatMap((each) => namesOf(each).flatMap((name) => placesOf(each, `${path} ${name}`))),
+  ];
+}
+
+function namesOf(command: Command): string[] {
+  return [command.name(), ...command.aliases()];
 }
 
 /** The part that bash and zsh share. It sets `offers` from the array `typed` and from `current` and `previous`. */

@@ -115,6 +115,34 @@ describe('an operator sees', () => {
     expect((await cli(web, 'dispatchers show mailer')).output).toMatch(/^Response +\{/m);
   });
 
+  // More than 100 keys leave the window, and come back from their stored notes.
+  it.each([3, 120])('the error of %d waiting keys on each node and after a restart, and retries all', async (count) => {
+    const engine = new MemoryEngine();
+    const web = await start(engine.peer());
+    let isDown = true;
+    const handle = (key): void => {
+      if (isDown) throw new Error(`no mailbox for ${key}!`);
+    };
+    const startWorker = () => start(engine.peer(), handle, { order: 'key', backoff: NO_RETRY });
+    const expectError = async (node: MemoryNode): Promise<void> => {
+      await until(async () => (await node.get('dispatchers/mailer')).waitingRetries === count);
+      const { code, output } = await cli(node, 'status');
+      expect(output).toMatch(/^error +mailer is stuck .*\(key (k\d+)\).*no mailbox for \1!/);
+      expect([code, output]).toEqual([1, expect.stringContaining(`${count} messages wait for a retry`)]);
+    };
+    const worker = await startWorker();
+    for (let n = 0; n < count; n += 1) await publish(worker, `k${n}`);
+    for (const node of [worker, web]) await expectError(node);
+    await nodes.pop().close();
+    for (const node of [await startWorker(), web]) await expectError(node);
+
+    isDown = false;
+    for (const wrong of ['', ' mailer --all', ' --all --topic mail.a'])
+      expect((await cli(web, `listeners retry${wrong}`)).code).toBe(2);
+    expect((await cli(web, 'listeners retry --all')).output).toContain(`Retrying ${count} messages now`);
+    await until(async () => (await web.get('overview')).lag === 0);
+  });
+
   it('how many messages wait for a retry, and since when the first has failed', async () => {
     const engine = new MemoryEngine();
     const worker = await start(engine, explode, { order: 'key', backoff: NO_RETRY });

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { DispatcherDetail, SeekTarget, TopicDetail } from '../../admin-api/index.js';
+import type { DispatcherDetail, Overview, SeekTarget, TopicDetail } from '../../admin-api/index.js';
 import { offset, positive } from './arguments.js';
 import { route } from './broker.client.js';
 import { type Commands, confirm, type Context, YES } from './command-context.js';
@@ -21,7 +21,10 @@ interface SeekOptions {
 const TOPIC = ['--topic <topic>', 'only this topic (default: all)'] as const;
 
 export function addDispatcherCommands(program: Command, commands: Commands): void {
-  const dispatchers = program.command('dispatchers').description('inspect, define and control dispatchers');
+  const dispatchers = program
+    .command('dispatchers')
+    .alias('listeners')
+    .description('inspect and control listeners, and define dispatchers');
   commands.define(
     paged(dispatchers.command('list').description('list dispatchers with their lag')),
     (context: Context<PageOptions>) =>
@@ -46,11 +49,11 @@ export function addDispatcherCommands(program: Command, commands: Commands): voi
   );
   commands.define(
     dispatchers
-      .command('retry <name>')
+      .command('retry [name]')
       .description('retry now, instead of after the backoff')
+      .option('--all', 'the waiting messages of every listener and dispatcher that is not paused')
       .option(...TOPIC),
-    (context: Context<{ topic?: string }>, name: string) =>
-      act(context, name, 'retry', { topic: context.options.topic }, `Retrying ${name}`),
+    retry,
   );
   commands.define(
     dispatchers
@@ -83,6 +86,22 @@ async function show({ client, output, options }: Context<PageOptions>, name: str
 async function act({ client, output }: Context, name: string, verb: string, body: object, done: string): Promise<void> {
   const detail = await client.post<DispatcherDetail>(route`dispatchers/${name}/${verb}`, body);
   await output.result(detail, () => [`${done}, with ${counted(detail.lag, 'message')} waiting.`]);
+}
+
+async function retry(context: Context<{ topic?: string; all?: true }>, name: string | undefined): Promise<void> {
+  const { client, output, options } = context;
+  const { topic, all = false } = options;
+  if (all === (name !== undefined)) throw new CommandError('give either a name or --all');
+  if (name !== undefined) return act(context, name, 'retry', { topic }, `Retrying ${name}`);
+  if (topic !== undefined) throw new CommandError('--topic needs a name instead of --all');
+  const { dispatchers } = await client.get<Overview>('overview');
+  // A report of another node may not show the newest failures, so this includes those without any.
+  const running = dispatchers.filter(({ paused, stopped }) => !paused && stopped !== true);
+  if (running.length === 0) throw new CommandError('nothing can retry, because every listener is stopped or paused');
+  for (const each of running) await client.post(route`dispatchers/${each.name}/retry`, {});
+  const waiting = running.reduce((sum, { waitingRetries }) => sum + waitingRetries, 0);
+  const result = { dispatchers: running.map((each) => each.name), waiting };
+  return output.result(result, () => [`Retrying ${counted(waiting, 'message')} now.`]);
 }
 
 async function skip(context: Context, name: string, topic: string, at: number): Promise<void> {

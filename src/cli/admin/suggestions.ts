@@ -63,7 +63,7 @@ export function suggester(running: Command, { env }: Shell, given: Record<string
 }
 
 export function commandOf(parent: Command, [word, ...rest]: readonly string[]): Command {
-  const child = parent.commands.find((each) => each.name() === word);
+  const child = parent.commands.find((each) => each.name() === word || each.aliases().includes(word ?? ''));
   return child === undefined ? parent : commandOf(child, rest);
 }
 

@@ -1,7 +1,8 @@
 import type { VNode } from 'preact';
 import type { DispatcherView, StuckMessage } from '../../../admin-api/index.js';
 import { path, send } from '../../api/client.js';
-import { now } from '../../state/live.js';
+import { plural } from '../../format/numbers.js';
+import { now, useLive } from '../../state/live.js';
 import { terms } from '../../state/terms.js';
 import { Button } from '../../ui/button.js';
 import { FormDialog } from '../../ui/form-dialog.js';
@@ -36,6 +37,22 @@ export function RetryButton({
       onClick={retry}
     >
       {topic === undefined ? 'Retry now' : 'Retry'}
+    </Button>
+  );
+}
+
+/** After an outage, many listeners wait for their next retry. */
+export function RetryAllButton(): VNode | null {
+  const waiting = useLive().overview.dispatchers.filter(({ waitingRetries, paused }) => waitingRetries > 0 && !paused);
+  if (waiting.length === 0) return null;
+  const total = waiting.reduce((sum, { waitingRetries }) => sum + waitingRetries, 0);
+  const retry = async (): Promise<void> => {
+    await Promise.all(waiting.map(({ name }) => send('POST', path`dispatchers/${name}/retry`, {})));
+    toast(`Retrying ${plural(total, 'message')} now.`);
+  };
+  return (
+    <Button icon="retry" isSmall scope="operate" onClick={retry}>
+      Retry all now
     </Button>
   );
 }
