@@ -177,6 +177,9 @@ mmmq:
     # Time in milliseconds that audit entries are kept.
     # Must be an integer from 1 to 3162240000000. Set by MMMQ_ADMIN_AUDIT_MAX_AGE_MS.
     audit-max-age-ms: 31622400000
+    # # Wait in milliseconds after which a message or a ready job is a problem; by default five minutes.
+    # # Must be an integer from 1 to 3162240000000. Set by MMMQ_ADMIN_MAX_BACKLOG_AGE_MS.
+    # max-backlog-age-ms: 3600000
     # Maximum schedules added at run time; a further one is rejected with 409.
     # Must be an integer from 0 to 1000000. Set by MMMQ_ADMIN_MAX_SCHEDULES.
     max-schedules: 10000

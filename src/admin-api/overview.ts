@@ -6,6 +6,7 @@ export interface OverviewProblem {
     | 'storage'
     | 'disk'
     | 'stuck'
+    | 'backlog'
     | 'absent'
     | 'unresponsive'
     | 'dead-letters'
@@ -16,6 +17,7 @@ export interface OverviewProblem {
     | 'suspects'
     | 'failed-jobs'
     | 'no-worker'
+    | 'job-backlog'
     | 'job-limit'
     | 'jobs-unknown'
     | 'topics-unknown';

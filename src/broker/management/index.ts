@@ -3,9 +3,11 @@ export { DeadLettersService } from './dead-letters/index.js';
 export { dispatcherSettingsOf, DispatchersService } from './dispatchers/index.js';
 export { TASKS_ROLE, TasksService } from './tasks/index.js';
 export { MANAGEMENT_SERVICES } from './management.providers.js';
+export { BacklogLimit } from './overview/backlog.js';
 export { NodesService } from './overview/nodes.service.js';
-export { counted, OverviewService } from './overview/overview.service.js';
+export { OverviewService } from './overview/overview.service.js';
 export { findingsOf, type QueueFindings, RESTART_MS } from './overview/queue-problems.js';
+export { counted } from './overview/wording.js';
 export { ALL_QUEUES, shownNameOf, storedNameOf } from './queue-names.js';
 export {
   fromDigits,

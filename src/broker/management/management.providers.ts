@@ -3,6 +3,7 @@ import { AuditService } from './audit/audit.service.js';
 import { DeadLetterLogs, DeadLettersService } from './dead-letters/index.js';
 import { DispatchersService } from './dispatchers/index.js';
 import { TasksService } from './tasks/index.js';
+import { BacklogLimit } from './overview/backlog.js';
 import { NodesService } from './overview/nodes.service.js';
 import { OverviewService } from './overview/overview.service.js';
 import { HoldersService } from './retention/holders.service.js';
@@ -23,6 +24,7 @@ export const MANAGEMENT_SERVICES: readonly Type[] = [
   TrimLock,
   RetentionService,
   TopicsService,
+  BacklogLimit,
   OverviewService,
   NodesService,
   AuditService,

@@ -40,6 +40,12 @@ export const OPERATIONS_ROWS = {
     rule: integer(1, MAX_AGE_MS),
     meaning: 'Time in milliseconds that audit entries are kept',
   },
+  'mmmq.admin.max-backlog-age-ms': {
+    rule: integer(1, MAX_AGE_MS),
+    meaning: 'Wait in milliseconds after which a message or a ready job is a problem; by default five minutes',
+    example: 3_600_000,
+    isOptIn: true,
+  },
   'mmmq.admin.max-schedules': {
     default: 10_000,
     rule: integer(0, 1_000_000),

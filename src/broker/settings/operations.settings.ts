@@ -22,6 +22,10 @@ export class AdminSettings {
   @Checked('mmmq.admin.audit-max-age-ms')
   readonly auditMaxAgeMs: number = SETTINGS['mmmq.admin.audit-max-age-ms'].default;
 
+  /** How long a message or a ready job may wait before the overview and `mmmq status` warn. Default 300,000 ms. */
+  @OptionalChecked('mmmq.admin.max-backlog-age-ms')
+  readonly maxBacklogAgeMs?: number | undefined;
+
   /** Maximum number of schedules added at run time. Default 10,000. */
   @Checked('mmmq.admin.max-schedules')
   readonly maxSchedules: number = SETTINGS['mmmq.admin.max-schedules'].default;

@@ -17,9 +17,11 @@ import { DeadLettersService } from '../dead-letters/index.js';
 import { DispatchersService } from '../dispatchers/index.js';
 import { RetentionService } from '../retention/retention.service.js';
 import { forgetPatternCommand } from '../stopped-patterns.js';
+import { BacklogLimit, backlogProblems } from './backlog.js';
 import { diskProblems, journalUsages } from './disk-problems.js';
 import { Growth } from './growth.js';
 import { stuckProblems } from './stuck-problem.js';
+import { counted } from './wording.js';
 
 const MAX_PROBLEMS = 100;
 /** The section of a node's report. Only the node that releases delayed messages knows why it cannot. */
@@ -38,6 +40,7 @@ export class OverviewService implements OnApplicationBootstrap {
     @Inject(RetentionService) private readonly retention: RetentionService,
     @Inject(DelayService) private readonly delays: DelayService,
     @Inject(NodeReports) private readonly reports: NodeReports,
+    @Inject(BacklogLimit) private readonly backlogLimit: BacklogLimit,
   ) {
     reports.add(DELAY_PROBLEMS, () => delays.problems.slice(0, MAX_PROBLEMS));
   }
@@ -66,6 +69,7 @@ export class OverviewService implements OnApplicationBootstrap {
     const dispatchers = views
       .map((view) => ({ ...view, deadLettersOpen: open.get(view.name) ?? 0 }))
       .sort((a, b) => b.oldestAgeMs - a.oldestAgeMs);
+    const { maxAgeMs } = this.backlogLimit;
     const problems: OverviewProblem[] = [
       ...storageProblems.map(({ topic, reason }): OverviewProblem => {
         const subject = topic === undefined ? 'The broker' : `Topic ${topic}`;
@@ -78,7 +82,7 @@ export class OverviewService implements OnApplicationBootstrap {
       ...diskProblems(disk, totals.bytes, journals),
       ...unresponsive.map(unresponsiveProblem),
       ...(await this.absentProblems(views, unresponsive)),
-      ...dispatchers.flatMap(dispatcherProblems),
+      ...dispatchers.flatMap((view) => dispatcherProblems(view, maxAgeMs)),
       ...dispatchers.flatMap(conflictProblems),
       ...this.retention.conflicts.all.map((each): OverviewProblem => ({
         kind: 'conflict',
@@ -156,14 +160,15 @@ export class OverviewService implements OnApplicationBootstrap {
   }
 }
 
-function dispatcherProblems(view: Overview['dispatchers'][number]): OverviewProblem[] {
+function dispatcherProblems(view: Overview['dispatchers'][number], maxBacklogAgeMs: number): OverviewProblem[] {
   const { name: dispatcher, paused, lag } = view;
   if (view.stopped === true) return [];
   if (paused) {
     const message = `${dispatcher} is paused with ${counted(lag, 'message')} waiting`;
     return [{ kind: 'paused', severity: 'warning', message, dispatcher }];
   }
-  return stuckProblems(view, systemClock.now());
+  const stuck = stuckProblems(view, systemClock.now());
+  return stuck.length > 0 ? stuck : backlogProblems(view, maxBacklogAgeMs);
 }
 
 function stoppedPatternProblems(view: DispatcherView, hungClaims: EngineNode['claims']): OverviewProblem[] {
@@ -206,10 +211,6 @@ function deadLetterProblem(dispatcher: string, count: number): OverviewProblem {
 function heldProblem(topic: string, dispatcher: string): OverviewProblem {
   const message = `The unused checkpoint of ${dispatcher} holds back retention in topic ${topic}`;
   return { kind: 'held', severity: 'warning', message, topic, dispatcher };
-}
-
-export function counted(count: number, noun: string): string {
-  return `${count.toLocaleString('en-US')} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 function bytesOf(logs: readonly { readonly bytes: number }[]): number {

@@ -25,7 +25,19 @@ it('reports the failures of a day, the newest first', () => {
 
 it('takes a running job for a worker, even if none is listed', () => {
   const queues = [true, false].map((isWorking) => queueOf(`${isWorking}`, { isWorking, oldestWaitingMs: HOUR_MS }));
-  expect(find(queues).problems).toMatchObject([{ kind: 'no-worker', queue: 'false' }]);
+  expect(find(queues).problems).toMatchObject([
+    { kind: 'no-worker', queue: 'false' },
+    { kind: 'job-backlog', queue: 'true' },
+  ]);
+});
+
+it('reports a queue whose workers are behind, past the limit and unless it is paused', () => {
+  const behind = { counts: { waiting: 540, prioritized: 9 }, isWorking: true, oldestWaitingMs: 600_000 };
+  const queues = [queueOf('mail', behind), queueOf('paused', { ...behind, isPaused: true }), queueOf('quick')];
+  expect(find(queues).problems).toMatchObject([
+    { severity: 'warning', message: 'Queue mail has 549 waiting jobs. The longest wait is 10 minutes' },
+  ]);
+  expect(findingsOf({ queues, memoryUse: 0 }, DEFAULT_LIMITS, () => true, HOUR_MS).problems).toEqual([]);
 });
 
 it('names ten of a thousand queues for each kind, and counts all', () => {

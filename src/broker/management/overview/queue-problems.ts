@@ -1,10 +1,9 @@
 import type { OverviewProblem, QueueAttention } from '../../../admin-api/index.js';
 import type { QueueDiagnosis, QueueLimits, StoreDiagnosis } from '../../../queues/model/index.js';
 import { shownNameOf } from '../queue-names.js';
-import { counted } from './overview.service.js';
+import { DEFAULT_MAX_BACKLOG_AGE_MS, IF_BACKLOG_IS_NORMAL } from './backlog.js';
+import { counted, HOUR_MS, MINUTE_MS, roughly } from './wording.js';
 
-const MINUTE_MS = 60_000;
-const HOUR_MS = 60 * MINUTE_MS;
 /** A failure of last night is still news in the morning. */
 const RECENT_MS = 24 * HOUR_MS;
 /** A deploy may leave a queue without workers, or a topic without listeners, for so long. */
@@ -24,11 +23,15 @@ export function findingsOf(
   store: StoreDiagnosis,
   limits: QueueLimits,
   hadWorker: (queue: string) => boolean,
+  maxBacklogAgeMs: number = DEFAULT_MAX_BACKLOG_AGE_MS,
 ): QueueFindings {
   const { queues } = store;
-  const unserved = queues
-    .filter((queue) => isUnserved(queue) && !hadWorker(queue.name))
-    .sort((a, b) => b.oldestWaitingMs - a.oldestWaitingMs);
+  const lacksWorker = (queue: QueueDiagnosis): boolean => isUnserved(queue) && !hadWorker(queue.name);
+  const byWait = queues.toSorted((a, b) => b.oldestWaitingMs - a.oldestWaitingMs);
+  const unserved = byWait.filter(lacksWorker);
+  const behind = byWait.filter(
+    (queue) => !queue.isPaused && queue.oldestWaitingMs >= maxBacklogAgeMs && !lacksWorker(queue),
+  );
   const failing = queues
     .filter(({ lastFailureMs = Infinity }) => lastFailureMs < RECENT_MS)
     .sort((a, b) => (a.lastFailureMs ?? 0) - (b.lastFailureMs ?? 0));
@@ -38,6 +41,7 @@ export function findingsOf(
       ...full,
       ...queues.filter(({ suspects }) => suspects > 0).map(suspectsProblemOf),
       ...firstOf(unserved, noWorkerProblemOf, 'waiting jobs and no worker'),
+      ...firstOf(behind, backlogProblemOf, 'jobs that have waited too long'),
       ...firstOf(failing, failedProblemOf, 'recently failed jobs'),
     ],
     attention: {
@@ -69,10 +73,21 @@ function firstOf(
   return [...shown, { kind: (shown[0] as OverviewProblem).kind, severity: 'warning', message }];
 }
 
-function noWorkerProblemOf({ name, counts, oldestWaitingMs }: QueueDiagnosis): OverviewProblem {
-  const [queue, ready] = [shownNameOf(name), counts.waiting + counts.prioritized];
+function readyJobsOf({ waiting, prioritized }: QueueDiagnosis['counts']): string {
+  const ready = waiting + prioritized;
   // Only a worker moves a delayed job that is due.
-  const jobs = ready === 0 ? 'a delayed job that is due' : counted(ready, 'waiting job');
+  return ready === 0 ? 'a delayed job that is due' : counted(ready, 'waiting job');
+}
+
+function backlogProblemOf({ name, counts, oldestWaitingMs }: QueueDiagnosis): OverviewProblem {
+  const queue = shownNameOf(name);
+  const message = `Queue ${queue} has ${readyJobsOf(counts)}. The longest wait is ${roughly(oldestWaitingMs)}`;
+  const advice = `Add workers or raise their concurrency, and look for a job that hangs. ${IF_BACKLOG_IS_NORMAL}`;
+  return { kind: 'job-backlog', severity: 'warning', message, advice, queue };
+}
+
+function noWorkerProblemOf({ name, counts, oldestWaitingMs }: QueueDiagnosis): OverviewProblem {
+  const [queue, jobs] = [shownNameOf(name), readyJobsOf(counts)];
   const message = `Queue ${queue} has ${jobs} and no worker. The longest wait is ${roughly(oldestWaitingMs)}`;
   const advice = 'Start a worker. If one is running, compare its queue name, prefix and connection.';
   return { kind: 'no-worker', severity: 'warning', message, advice, queue };
@@ -126,10 +141,4 @@ function sizeOf({ counts }: QueueDiagnosis): number {
 function largestOf(queues: readonly QueueDiagnosis[]): string | undefined {
   if (queues.length === 0) return undefined;
   return shownNameOf(queues.reduce((largest, each) => (sizeOf(each) > sizeOf(largest) ? each : largest)).name);
-}
-
-function roughly(ms: number): string {
-  if (ms < MINUTE_MS) return 'less than a minute';
-  if (ms < 2 * HOUR_MS) return counted(Math.floor(ms / MINUTE_MS), 'minute');
-  return ms < 48 * HOUR_MS ? counted(Math.floor(ms / HOUR_MS), 'hour') : counted(Math.floor(ms / 24 / HOUR_MS), 'day');
 }

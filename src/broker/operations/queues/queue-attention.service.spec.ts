@@ -42,7 +42,7 @@ it('gives a worker a minute to come back', async () => {
   await poll();
   store.workers = new Map();
   await jest.advanceTimersByTimeAsync(55_000);
-  expect(await poll()).toBe('');
+  expect(await poll()).toBe('job-backlog');
   await jest.advanceTimersByTimeAsync(2_000);
   expect(await poll()).toBe('no-worker');
 });

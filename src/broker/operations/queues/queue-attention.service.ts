@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { errorMessage } from '../../../core/index.js';
 import { BrokerQueues } from '../../job-queues/index.js';
-import { ALL_QUEUES, findingsOf, type QueueFindings, RESTART_MS } from '../../management/index.js';
+import { ALL_QUEUES, BacklogLimit, findingsOf, type QueueFindings, RESTART_MS } from '../../management/index.js';
 import { JobsElsewhere } from './jobs-elsewhere.js';
 import { QueuesService } from './queues.service.js';
 
@@ -32,6 +32,7 @@ export class QueueAttentionService {
     @Inject(QueuesService) private readonly queues: QueuesService,
     @Inject(BrokerQueues) private readonly brokerQueues: BrokerQueues,
     @Inject(JobsElsewhere) private readonly elsewhere: Pick<JobsElsewhere, 'problems'> = NOTHING,
+    @Inject(BacklogLimit) private readonly backlogLimit?: BacklogLimit,
   ) {}
 
   /** Never rejects: queues that cannot be read must not hide the broker's other problems. */
@@ -80,6 +81,7 @@ export class QueueAttentionService {
     const nowMs = Date.now();
     for (const queue of workers.keys()) this.servedAtMs.set(queue, nowMs);
     for (const [queue, atMs] of this.servedAtMs) if (nowMs - atMs >= RESTART_MS) this.servedAtMs.delete(queue);
-    return findingsOf(store, await this.brokerQueues.limits(), (queue) => this.servedAtMs.has(queue));
+    const hadWorker = (queue: string): boolean => this.servedAtMs.has(queue);
+    return findingsOf(store, await this.brokerQueues.limits(), hadWorker, this.backlogLimit?.maxAgeMs);
   }
 }

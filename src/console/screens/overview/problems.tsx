@@ -10,12 +10,14 @@ import { Button } from '../../ui/button.js';
 import { Card } from '../../ui/card.js';
 import { Icon } from '../../ui/icon.js';
 import { Notice } from '../../ui/notice.js';
+import { RetryAllButton } from '../dispatchers/stuck-actions.js';
 
 const SHOWN_AT_FIRST = 5;
 
 const TITLES: Record<Exclude<OverviewProblem['kind'], 'stuck'>, string> = {
   storage: 'Storage',
   disk: 'Disk space',
+  backlog: 'Backlog',
   absent: 'Not running',
   unresponsive: 'Blocked process',
   'dead-letters': 'Dead letters',
@@ -26,6 +28,7 @@ const TITLES: Record<Exclude<OverviewProblem['kind'], 'stuck'>, string> = {
   suspects: 'Suspected poison jobs',
   'failed-jobs': 'Failed jobs',
   'no-worker': 'No worker',
+  'job-backlog': 'Job backlog',
   'job-limit': 'Job limit',
   'jobs-unknown': 'Job queues',
   'topics-unknown': 'Topics',
@@ -35,6 +38,7 @@ const QUEUE_LINKS: Partial<Record<OverviewProblem['kind'], (queue: string) => st
   suspects: links.queue,
   'failed-jobs': links.errors,
   'no-worker': links.workers,
+  'job-backlog': links.queue,
   'job-limit': links.queue,
   'jobs-unknown': links.queue,
 };
@@ -80,8 +84,14 @@ export function Problems({ problems }: { readonly problems: readonly OverviewPro
       {showsAll ? 'Show fewer' : `Show all ${problems.length}`}
     </Button>
   );
+  const actions = (
+    <>
+      {problems.some(({ kind }) => kind === 'stuck') && <RetryAllButton />}
+      {toggle}
+    </>
+  );
   return (
-    <Card title="Needs attention" actions={toggle}>
+    <Card title="Needs attention" actions={actions}>
       <ul class="problems">
         {problems.slice(0, showsAll ? undefined : SHOWN_AT_FIRST).map((problem) => (
           <li key={keyOf(problem)}>
