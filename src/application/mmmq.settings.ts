@@ -7,7 +7,7 @@ import { producerSettings } from '../producer/index.js';
 import { callerOptions } from './caller-options.js';
 import { withDefaults } from './defaults.js';
 import type { ConsoleOptions, EventsOptions, JobsOptions, MmmqOptions } from './mmmq.options.js';
-import { defaultStoreWarning, storeOptions } from './store.js';
+import { defaultStoreWarning, directoryInTests, storeOptions } from './store.js';
 import { inside, inUserSpelling, type Spelling } from './user-spelling.js';
 
 /** The options of `MmmqModule`, divided among the modules that it composes. */
@@ -100,7 +100,7 @@ export function mmmqSettings(written: MmmqOptions, origin: string): MmmqSettings
   const delivery = { ...local.delivery, checkpointSyncMs: local.delivery.checkpointSyncMs ?? CHECKPOINT_SYNC_MS };
   return {
     origin,
-    local: { ...local, delivery },
+    local: { ...local, delivery, directoryInTests: directoryInTests(options, rules) },
     durable: durableOptions(options, rules),
     jobs,
     console: options.console || undefined,

@@ -1,4 +1,5 @@
 import { resolve } from 'node:path';
+import type { DirectoryInTests } from '../broker/storage/index.js';
 import { isObject, type OptionRules } from '../common/options/index.js';
 import { postgresUrlProblem } from '../core/index.js';
 import type { LocalOptions } from '../local/index.js';
@@ -47,6 +48,13 @@ export function defaultStoreWarning(options: MmmqOptions): string | undefined {
     'starts in another folder will leave the waiting ones behind; set store to an absolute path outside the ' +
     'release, or to a URL of PostgreSQL'
   );
+}
+
+/** @throws {InvalidValueError} if the option `memoryInTests` is invalid */
+export function directoryInTests({ memoryInTests }: MmmqOptions, rules: OptionRules): DirectoryInTests | undefined {
+  if (memoryInTests === undefined) return 'warn';
+  if (typeof memoryInTests !== 'boolean') throw rules.invalid('memoryInTests', memoryInTests, 'must be true or false');
+  return memoryInTests ? 'replace' : undefined;
 }
 
 function textOf(option: string, value: unknown, rules: OptionRules): string {

@@ -47,7 +47,8 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
 ) {
   assertBullmq6();
   const settings = connectionSettings(options.connection, 'the mmmq connection');
-  const location = 'memory' in settings.location ? settings.location : (testMemory() ?? settings.location);
+  const location =
+    'memory' in settings.location ? settings.location : (testMemory(settings.location) ?? settings.location);
   if ('dir' in location) warnOfDirectory(location.dir, options.connection as DirectoryConnection);
   const owner = options as OwnerOptions;
   const prefix = owner.prefix ?? DEFAULT_PREFIX;
@@ -99,7 +100,8 @@ export function mmmqConnection(options: MmmqConnectionOptions): MmmqConnection {
   assertBullmq6();
   const { location } = connectionSettings(options, 'mmmqConnection');
   // The first call would be refused too, but by then a deploy has replaced the previous instance.
-  if ('dir' in location && location.serve === true && testMemory() === undefined) assertLockReaches(location.dir);
+  if ('dir' in location && location.serve === true && testMemory(location) === undefined)
+    assertLockReaches(location.dir);
   const others: BackendFactory = bullmq.getDefaultBackendFactory();
   if (others !== installed) {
     installed = function (this: unknown, name, given, kind) {

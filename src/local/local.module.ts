@@ -13,7 +13,7 @@ import { DispatcherDirectory, DispatcherGroup, NodeReports } from '../broker/dis
 import { unhandledLogOf } from '../broker/management/index.js';
 import { publishPathOf, PublishService } from '../broker/publish/index.js';
 import { BROKER_SETTINGS } from '../broker/settings/index.js';
-import { IS_GUEST, LOCK_WAIT_MS, SHARES_DIRECTORY } from '../broker/storage/index.js';
+import { DIRECTORY_IN_TESTS, IS_GUEST, LOCK_WAIT_MS, SHARES_DIRECTORY } from '../broker/storage/index.js';
 import { TopicQueueService, TopicQueueServiceState } from '../broker/topic-queue/index.js';
 import { ProducerDefaults, TransactionalPublisher } from '../broker/transactions/index.js';
 import { inBackground, keptAlive, systemClock } from '../common/async/index.js';
@@ -180,8 +180,9 @@ export function localOf(
       { provide: BROKER_SETTINGS, inject, useFactory: ({ broker }: LocalSettings) => broker },
       { provide: LOCK_WAIT_MS, inject, useFactory: ({ lockWaitMs }: LocalSettings) => lockWaitMs },
       { provide: SHARES_DIRECTORY, inject, useFactory: ({ shared }: LocalSettings) => shared },
+      { provide: DIRECTORY_IN_TESTS, inject, useFactory: ({ directoryInTests }: LocalSettings) => directoryInTests },
     ],
-    exports: [LOCAL_SETTINGS, IS_GUEST, BROKER_SETTINGS, LOCK_WAIT_MS, SHARES_DIRECTORY],
+    exports: [LOCAL_SETTINGS, IS_GUEST, BROKER_SETTINGS, LOCK_WAIT_MS, SHARES_DIRECTORY, DIRECTORY_IN_TESTS],
   });
   const consumer = consumerWithoutRoutes(
     [settings],

@@ -6,6 +6,7 @@ import {
   type ExpiryOptions,
   type WithSecrets,
 } from '../broker/settings/index.js';
+import type { DirectoryInTests } from '../broker/storage/index.js';
 import type { Backoff } from '../common/async/index.js';
 import { isObject, OptionRules, suggestionFor } from '../common/options/index.js';
 import type { ConsumerOptions, Deduplication, ListenerErrorOptions } from '../consumer/index.js';
@@ -101,6 +102,7 @@ export interface LocalSettings {
   readonly consumer: ConsumerOptions & WithCaller;
   readonly producer: LocalProducerOptions;
   readonly lockWaitMs: number;
+  readonly directoryInTests?: DirectoryInTests | undefined;
   /** Whether `onListenerError` also gets a hang or a crash that ends in a dead letter. */
   readonly reportsUnanswered?: boolean | undefined;
 }

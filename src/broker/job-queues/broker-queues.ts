@@ -151,7 +151,8 @@ export class BrokerQueues implements BeforeApplicationShutdown {
 
   async #join(): Promise<Joined> {
     const { SharedConnection, testMemory } = await import('../../queues/connection/index.js');
-    const location = this.#storedLocation() ?? testMemory() ?? { memory: `broker-${randomUUID()}` };
+    const location = this.#storedLocation() ??
+      testMemory({ dir: this.settings.storage.rootDir }) ?? { memory: `broker-${randomUUID()}` };
     const [connection, client] = SharedConnection.join(location);
     return { connection, client, location };
   }

@@ -1,4 +1,5 @@
 import { Logger, type LoggerService, Module, type DynamicModule } from '@nestjs/common';
+import { ModulesContainer } from '@nestjs/core';
 import {
   ephemeralWarning,
   type FileSystem,
@@ -12,6 +13,7 @@ import { ENGINE, type Engine, GuestEngine, type MigrationTarget } from '../../co
 import { type DirectoryDependencies, DirectoryEngine } from '../../engines/directory/index.js';
 import { assertNothingLeftBehind, checkMovedTo, DEFAULT_STORAGE } from '../../engines/file/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
+import { DIRECTORY_IN_TESTS, type DirectoryInTests, engineForTest } from './directory-in-tests.js';
 import { loadSharedEngine, type SharedEngine } from './shared-engine.js';
 
 /** Nest token of the {@link FileSystem} used for all access to the data directory. */
@@ -50,6 +52,8 @@ export class StorageModule {
           useFactory: async (
             broker: BrokerSettings,
             fileSystem: FileSystem,
+            modules: ModulesContainer,
+            inTests: DirectoryInTests | undefined,
             lockWaitMs: number | undefined,
             isGuest: boolean | undefined,
             given: Engine | undefined,
@@ -60,6 +64,8 @@ export class StorageModule {
             if (given !== undefined) return asNode(given);
             const shared = await insteadOfFiles(await loadSharedEngine(broker), fileSystem, broker, storesJobs);
             if (shared !== undefined) return asNode(shared);
+            const ofTest = inTests && (await engineForTest(inTests, broker.storage.rootDir, modules));
+            if (ofTest !== undefined) return asNode(ofTest);
             warnOfDirectory(broker);
             if (broker.storage.singleProcess) guaranteeSingleProcess(broker.storage.rootDir);
             const storage = {
@@ -75,6 +81,8 @@ export class StorageModule {
           inject: [
             BROKER_SETTINGS,
             FILE_SYSTEM,
+            ModulesContainer,
+            { token: DIRECTORY_IN_TESTS, optional: true },
             { token: LOCK_WAIT_MS, optional: true },
             { token: IS_GUEST, optional: true },
             { token: GIVEN_ENGINE, optional: true },

@@ -1,5 +1,5 @@
 /* What mmmq uses of Nest beyond its public interface. It is the same in versions 10 to 12. */
-import { ValidationPipe } from '@nestjs/common';
+import { ConsoleLogger, Logger, type LoggerService, ValidationPipe } from '@nestjs/common';
 import {
   type AbstractHttpAdapter,
   type ApplicationConfig,
@@ -97,6 +97,12 @@ export function dependenciesOf(
   }[];
   for (const { index, param } of named) tokens[index] = param;
   return tokens;
+}
+
+/** The default logger of a testing module drops all but errors. A logger that the application has chosen is kept. */
+export function loggerThatTestsShow(context: string): LoggerService {
+  const { staticInstanceRef } = Logger as unknown as { staticInstanceRef?: object };
+  return staticInstanceRef?.constructor?.name === 'TestingLogger' ? new ConsoleLogger(context) : new Logger(context);
 }
 
 /** The injectable creator always applies global enhancers, so this one gets its own view of the container. */

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { realPathOf } from '../../common/file-system/index.js';
 import type { Location } from './location.js';
 
 /*
@@ -6,21 +7,27 @@ import type { Location } from './location.js';
  * therefore applies to the whole process, which is one test file under Jest and Vitest.
  */
 
-const holders = new Set<symbol>();
-let location: Location | undefined;
+const EVERYWHERE = Symbol('every location');
+/** By the real path of the directory that the memory replaces. */
+const held = new Map<string | typeof EVERYWHERE, { readonly location: Location; readonly holders: Set<symbol> }>();
 
-/** The memory that replaces the real locations of jobs, while a test holds it. */
-export function testMemory(): Location | undefined {
-  return location;
+/** The memory that replaces a real location of jobs, while a test holds it. */
+export function testMemory(real: Location | { readonly dir: string }): Location | undefined {
+  if (held.size === 0) return undefined;
+  return (held.get(EVERYWHERE) ?? ('dir' in real ? held.get(realPathOf(real.dir)) : undefined))?.location;
 }
 
-/** @returns a function that ends the hold, and can be called again. After the last hold, the next starts empty. */
-export function holdTestMemory(): () => void {
+/**
+ * @param dir the only directory to replace. By default, all locations are replaced.
+ * @returns a function that ends the hold, and can be called again. After the last hold, the next starts empty.
+ */
+export function holdTestMemory(dir?: string): () => void {
+  const replaced = dir === undefined ? EVERYWHERE : realPathOf(dir);
+  const memory = held.get(replaced) ?? { location: { memory: `test-${randomUUID()}` }, holders: new Set() };
+  held.set(replaced, memory);
   const holder = Symbol();
-  holders.add(holder);
-  location ??= { memory: `test-${randomUUID()}` };
+  memory.holders.add(holder);
   return () => {
-    holders.delete(holder);
-    if (holders.size === 0) location = undefined;
+    if (memory.holders.delete(holder) && memory.holders.size === 0) held.delete(replaced);
   };
 }
