@@ -17,6 +17,8 @@ export interface Part {
   bootstrap?(): unknown;
   /** After the last one. Only now may listeners be called. */
   start?(): unknown;
+  /** Before any part stops. It is for work that the user has asked a shutdown to wait for, so it has no time limit. */
+  finish?(): unknown;
   /** Before the first shutdown hook. All parts stop at the same time, and each must limit its own wait. */
   stop?(): unknown;
   /** After the last shutdown hook, or after a hook has thrown. */
@@ -149,6 +151,7 @@ export class Lifecycle {
     const { round } = this;
     beginShutdown(this);
     await Promise.allSettled([...round.open.values(), ...round.bootstrap.values(), ...round.start.values()]);
+    await Promise.all(this.layers.flat().map((part) => loggingFailure(() => part.finish?.())));
     const stop = (part: Part): Promise<void> => loggingFailure(() => part.stop?.());
     const draining = this.layers.slice(Layer.APPLICATION).flat().map(stop);
     if (draining.length > 0) round.drained = Promise.all(draining);
