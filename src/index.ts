@@ -29,6 +29,7 @@ export {
   RetryLater,
 } from './consumer/index.js';
 export {
+  type CronMethodOptions,
   currentHandler,
   DurableCron,
   type DurableCronOptions,

@@ -30,6 +30,8 @@ export interface ScheduleView {
   readonly nextAt: number | null;
   /** The last attempt to handle one of its messages. Among several listeners, one that failed comes first. */
   readonly lastRun?: ScheduleOutcome | undefined;
+  /** Set while a live node runs its cron method. */
+  readonly running?: ScheduleRunning | undefined;
   /** Why its last due message is not published. */
   readonly problem?: string | undefined;
   /** Set together with problem. */
@@ -50,6 +52,30 @@ export interface ScheduleOutcome {
   readonly durationMs?: number | undefined;
   /** Absent if the run has succeeded. */
   readonly error?: string | undefined;
+}
+
+/** The run in progress of a cron method. */
+export interface ScheduleRunning {
+  /** The id of the message. */
+  readonly id: string;
+  /** The name of the method's listener. */
+  readonly dispatcher: string;
+  readonly startedAt: number;
+  /** The id of the node that runs it. */
+  readonly node: string;
+  readonly host: string;
+  readonly pid: number;
+  /** When the run becomes a problem of the overview. */
+  readonly overdueAt: number;
+  readonly isOverdue: boolean;
+  /** Set from an operator's request until the node has followed it. */
+  readonly isAbandoned?: boolean | undefined;
+}
+
+/** The body of `POST schedules/{name}/abandon`. */
+export interface AbandonRequest {
+  /** Abandons the run only if it has this start. Default: whichever run is in progress. */
+  readonly startedAt?: number | undefined;
 }
 
 export interface ScheduleFailure {

@@ -1,4 +1,5 @@
 import type { OptionRules } from '../common/options/index.js';
+import { assertCronOptions, type CronMethodOptions } from './cron/cron.options.js';
 
 /** How all durable handlers behave. */
 export interface HandlersOptions {
@@ -10,10 +11,15 @@ export interface HandlersOptions {
   /** Whether payloads follow `toJSON` and `@Exclude`. Default false, or true with `defaults: '0.7'`. */
   readonly useToJson?: boolean | undefined;
   /**
-   * Whether `ScheduleModule.forRoot({ cronJobs: false })` also turns `@DurableCron` off. Default false, or true with
-   * `defaults: '0.7'`.
+   * Whether `ScheduleModule.forRoot({ cronJobs: false })` also turns `@DurableCron` off. By default it does not, and
+   * startup logs a warning, which false turns off. With `defaults: '0.7'`, the default is true.
    */
   readonly followCronJobs?: boolean | undefined;
+  /**
+   * Options of `@DurableCron` methods by name, as in `{ digest: { expression, timeZone, disabled, overdueAfterMs } }`.
+   * False turns all of them off in this process. Default true.
+   */
+  readonly cron?: boolean | Readonly<Record<string, CronMethodOptions>> | undefined;
   /** Whether the log says that handlers lack the publisher's context, if `context` is not set. Default true. */
   readonly warnWithoutContext?: boolean | undefined;
 }
@@ -32,7 +38,8 @@ const SWITCHES = ['longRetries', 'useToJson', 'followCronJobs', 'warnWithoutCont
  * @internal
  */
 export function durableOptions({ handlers = {} }: DurableOptions, rules: OptionRules): DurableOptions {
-  rules.object('handlers', handlers, SWITCHES);
+  rules.object('handlers', handlers, [...SWITCHES, 'cron']);
+  if (handlers.cron !== undefined) assertCronOptions(handlers.cron, rules);
   for (const name of SWITCHES)
     if (handlers[name] !== undefined && typeof handlers[name] !== 'boolean')
       throw rules.invalid(`handlers.${name}`, handlers[name], 'must be true or false');

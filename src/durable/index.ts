@@ -1,3 +1,4 @@
+export type { CronMethodOptions } from './cron/cron.options.js';
 export { DurableCron, type DurableCronOptions } from './cron/durable-cron.decorator.js';
 export { currentHandler, type HandlerRun } from './current-handler.js';
 export type { DurableOptions, HandlersOptions } from './durable.options.js';

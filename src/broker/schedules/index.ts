@@ -1,3 +1,4 @@
 export { LastRuns } from './last-runs.js';
 export { scheduleOfRequest } from './schedule-request.js';
 export { SchedulesService } from './schedules.service.js';
+export { partsOfId } from './schedule.js';

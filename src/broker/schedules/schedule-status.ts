@@ -1,4 +1,10 @@
-import type { OverviewProblem, ScheduleFailure, ScheduleOutcome, ScheduleView } from '../../admin-api/index.js';
+import type {
+  OverviewProblem,
+  ScheduleFailure,
+  ScheduleOutcome,
+  ScheduleRunning,
+  ScheduleView,
+} from '../../admin-api/index.js';
 import { type EngineNode, ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { PublishRefusedError } from '../../message/index.js';
 import { cronWarning, timezoneWarning } from '../settings/index.js';
@@ -26,6 +32,7 @@ export interface ScheduleFacts {
   readonly unsavedReason: string | undefined;
   /** The last one of each listener or dispatcher. */
   readonly runs: readonly ScheduleOutcome[];
+  readonly running: ScheduleRunning | undefined;
   readonly nowMs: number;
 }
 
@@ -57,6 +64,17 @@ export function conflictText({ node, rival }: Definition): string | undefined {
   );
 }
 
+export function runningText({ startedAt, pid, host }: Pick<ScheduleRunning, 'startedAt' | 'pid' | 'host'>): string {
+  return `has been running since ${timeText(startedAt)}, in process ${pid} on ${host}`;
+}
+
+export function overdueAdvice(schedule: string, listener: string): string {
+  return (
+    `Its later runs wait. If it hangs, run "mmmq schedules abandon ${schedule}". ` +
+    `If it needs this long, raise handlers.cron.${listener}.overdueAfterMs.`
+  );
+}
+
 export function causeOf(error: unknown): ScheduleFailure['cause'] {
   if (error instanceof PublishRefusedError || !(error instanceof MmmqError)) return 'definition';
   if (error.code === ErrorCode.DISK_FULL) return 'disk-full';
@@ -82,6 +100,7 @@ export function viewOf(schedule: Schedule, facts: ScheduleFacts): ScheduleView {
     lastAt: progress?.lastAt ?? null,
     nextAt: nextAt === Infinity ? null : nextAt,
     lastRun: lastRunOf(facts),
+    running: facts.running,
     problem: failure?.reason,
     failure: failure && { cause: failure.cause, since: failure.since, remedy: REMEDIES[failure.cause] },
     conflict: definition && conflictText(definition),
@@ -117,10 +136,11 @@ function statusOf(
 
 /** What the overview lists for a schedule. */
 export function problemsOf(view: ScheduleView, nowMs: number): readonly OverviewProblem[] {
-  const { name, problem, failure, conflict, warning, nextAt } = view;
+  const { name, problem, failure, conflict, warning, nextAt, running } = view;
   const problems: OverviewProblem[] = [];
-  const add = (severity: OverviewProblem['severity'], text: string): number =>
-    problems.push({ kind: 'schedule', severity, message: `Schedule ${name}${text}`, schedule: name });
+  const add = (severity: OverviewProblem['severity'], text: string, advice?: string): number =>
+    problems.push({ kind: 'schedule', severity, message: `Schedule ${name}${text}`, advice, schedule: name });
+  if (running?.isOverdue === true) add('error', ` ${runningText(running)}`, overdueAdvice(name, running.dispatcher));
   // With `missed: skip` it gives up a time, and only the next one shows whether the cause is gone.
   if (failure !== undefined) {
     const severity = (nextAt ?? nowMs) <= nowMs ? 'error' : 'warning';

@@ -8,6 +8,13 @@ export const GRACE_MS = 60_000;
 
 export const ID_PREFIX = 'cron:';
 
+/** A message that a schedule has published. */
+export interface Due {
+  readonly id: string;
+  readonly name: string;
+  readonly atMs: number;
+}
+
 /** How far a schedule has run. It is stored in the control store. */
 export interface Progress {
   /** The {@link Schedule.timing} that `afterMs` belongs to. */

@@ -12,40 +12,26 @@ import {
   withLateError,
 } from '../dispatcher/index.js';
 import type { DeliveryInterceptor } from '../topic-queue/index.js';
+import type { CronMethod, Start } from './cron-method.js';
 import type { LastRuns } from './last-runs.js';
-import { ID_PREFIX, partsOfId, type Schedule } from './schedule.js';
+import type { RunRecords } from './run-records.js';
+import { type Due, ID_PREFIX, partsOfId, type Schedule } from './schedule.js';
 
 const MAX_ERROR_LENGTH = 500;
 const MERGED: ConsumerReply = { kind: 'answer', status: 200, body: PLAIN_ACK, isLocal: true };
 
-/** A message that a schedule has published. */
-interface Due {
-  readonly id: string;
-  readonly name: string;
-  readonly atMs: number;
-}
-
-interface Start {
-  readonly startedAt: number;
-  readonly monotonicMs: number;
-}
-
 /** Records how the deliveries of scheduled messages end, and keeps the runs of a cron method from piling up. */
 export class ScheduledDeliveries implements DeliveryInterceptor {
-  /** The names of the schedules of this process's cron methods, by the name of the method's listener. */
-  readonly methods: Map<string, readonly string[]> = new Map();
-  private readonly methodStarts = new Map<string, Start>();
+  /** This process's cron methods, by the name of the method's listener. */
+  readonly methods: Map<string, CronMethod> = new Map();
 
   constructor(
     private readonly findSchedule: (name: string) => Schedule | undefined,
     private readonly lastRuns: LastRuns,
+    private readonly runRecords: RunRecords,
     private readonly clock: Clock,
+    private readonly onGoodRun: (listener: string) => void,
   ) {}
-
-  /** A delivery may first wait for the startup hooks or for a slot. The run covers the times of that wait too. */
-  noteStart(listener: string): void {
-    this.methodStarts.set(listener, this.startNow());
-  }
 
   applies({ headers, body }: ConsumerRequest): boolean {
     if (headers['mmmq-count'] !== undefined) return body.includes(`"${ID_PREFIX}`);
@@ -53,26 +39,17 @@ export class ScheduledDeliveries implements DeliveryInterceptor {
   }
 
   async intercept(request: ConsumerRequest, send: () => Promise<ConsumerReply>): Promise<ConsumerReply> {
-    const { clock } = this;
     const { 'mmmq-dispatcher': dispatcher = '', 'mmmq-topic': topic = '' } = request.headers;
     const messages = idsIn(request).map((id) => this.dueOf(topic, id));
-    const isMethod = request.host === LOCAL_TARGET && this.methods.has(dispatcher);
-    if (isMethod && !isFromOperator(request) && this.isCovered(messages[0], dispatcher)) return MERGED;
-
-    const sent = this.startNow();
-    const reply = await send();
-    // A run that a shutdown has cut off has no outcome, and runs again.
-    if (reply.kind === 'failure' && isBrokersOwn(reply.reason)) return reply;
-    const called = this.methodStarts.get(dispatcher) ?? sent;
-    const { startedAt, monotonicMs } = called.monotonicMs >= sent.monotonicMs ? called : sent;
-    const durationMs = Math.round(clock.monotonicMs() - monotonicMs);
-    const writes = verdictsIn(reply, request, clock.now()).flatMap((verdict, index) => {
-      const due = messages[index];
-      return due === undefined ? [] : this.record(due, { dispatcher, startedAt, durationMs, error: errorIn(verdict) });
+    const method = request.host === LOCAL_TARGET ? this.methods.get(dispatcher) : undefined;
+    const [due] = messages;
+    if (method === undefined || due === undefined) return this.sendAndRecord(request, messages, send);
+    return method.deliver({
+      request,
+      due,
+      merged: () => (this.isCovered(request, due, method) ? MERGED : undefined),
+      send: () => this.sendAndRecord(request, messages, send, method),
     });
-    // The next holder of the topic decides by this record, so it comes before the checkpoint.
-    if (isMethod) await Promise.all(writes);
-    return reply;
   }
 
   /** A message that has killed its process too often becomes a dead letter without another delivery. */
@@ -82,17 +59,46 @@ export class ScheduledDeliveries implements DeliveryInterceptor {
     void this.record(due, { dispatcher, startedAt: this.clock.now(), error: reason });
   }
 
-  private startNow(): Start {
-    return { startedAt: this.clock.now(), monotonicMs: this.clock.monotonicMs() };
+  private async sendAndRecord(
+    request: ConsumerRequest,
+    messages: readonly (Due | undefined)[],
+    send: () => Promise<ConsumerReply>,
+    method?: CronMethod,
+  ): Promise<ConsumerReply> {
+    const { clock } = this;
+    const { 'mmmq-dispatcher': dispatcher = '' } = request.headers;
+    const sent: Start = { startedAt: clock.now(), monotonicMs: clock.monotonicMs() };
+    const reply = await send();
+    // A run that a shutdown has cut off has no outcome, and runs again.
+    if (reply.kind === 'failure' && isBrokersOwn(reply.reason)) return reply;
+    const called = method?.lastCall ?? sent;
+    const { startedAt, monotonicMs } = called.monotonicMs >= sent.monotonicMs ? called : sent;
+    const durationMs = Math.round(clock.monotonicMs() - monotonicMs);
+    const writes = verdictsIn(reply, request, clock.now()).flatMap((verdict, index) => {
+      const due = messages[index];
+      return due === undefined ? [] : this.record(due, { dispatcher, startedAt, durationMs, error: errorIn(verdict) });
+    });
+    if (method === undefined) return reply;
+    // The next holder of the topic decides by this record, so it comes before the checkpoint.
+    await Promise.all(writes);
+    if (verdictOf(reply).kind === 'ack') this.onGoodRun(dispatcher);
+    return reply;
   }
 
-  /** A run stands for every time that was due before it started. Only its own retries follow it. */
-  private isCovered(due: Due | undefined, listener: string): boolean {
-    const runs = (this.methods.get(listener) ?? []).flatMap((schedule) => this.lastRuns.get(schedule, listener) ?? []);
+  /**
+   * A run stands for every time that was due before it started. Only its own retries follow it. If it has failed, a
+   * redrive adds one run, however many dead letters it has. A replay asks for each time again.
+   */
+  private isCovered({ headers }: ConsumerRequest, due: Due, { schedules }: CronMethod): boolean {
+    const { 'mmmq-dispatcher': listener = '', 'mmmq-redrive': task } = headers;
+    if ('mmmq-replay' in headers) return false;
+    const { redrive } = this.runRecords.get(listener);
+    if (redrive !== undefined && redrive.task === task && redrive.id !== due.id) return true;
+    const runs = schedules.flatMap(({ name }) => this.lastRuns.get(name, listener) ?? []);
     const nowMs = this.clock.now();
     // A start in the future shows that the clock was set back. It must not silence the method until then.
     const [last] = runs.filter(({ startedAt }) => startedAt <= nowMs).sort((a, b) => b.startedAt - a.startedAt);
-    if (due === undefined || last === undefined) return false;
+    if (last === undefined || (task !== undefined && last.error !== undefined)) return false;
     if (last.id === due.id) return last.error === undefined;
     return due.atMs < last.startedAt || due.atMs === partsOfId(last.id)?.atMs;
   }
@@ -106,10 +112,6 @@ export class ScheduledDeliveries implements DeliveryInterceptor {
   private record({ id, name }: Due, { error, ...run }: Omit<ScheduleOutcome, 'id'>): Promise<void> {
     return this.lastRuns.set(name, { id, ...run, error: error && truncateReason(error, MAX_ERROR_LENGTH) });
   }
-}
-
-function isFromOperator({ headers }: ConsumerRequest): boolean {
-  return 'mmmq-redrive' in headers || 'mmmq-replay' in headers;
 }
 
 function idsIn({ headers, body }: ConsumerRequest): readonly (string | undefined)[] {

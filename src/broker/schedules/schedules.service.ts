@@ -2,14 +2,14 @@ import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleD
 import {
   byName,
   type OverviewProblem,
-  type ScheduleOutcome,
   type ScheduleRun,
+  type ScheduleRunning,
   type ScheduleView,
 } from '../../admin-api/index.js';
 import { type Clock, Coalescer, Semaphore } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
-import { ENGINE, type Engine, type Leadership, OperationError } from '../../core/index.js';
-import { Role } from '../management/index.js';
+import { ENGINE, type Engine, errorMessage, type Leadership, OperationError } from '../../core/index.js';
+import { DeadLettersService, Role } from '../management/index.js';
 import {
   BROKER_SETTINGS,
   cronCorrection,
@@ -18,11 +18,14 @@ import {
   type WithSecrets,
 } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
+import { CronMethod, type CronMethodSettings } from './cron-method.js';
 import { EarlierCopies } from './earlier-copies.js';
 import { LastRuns } from './last-runs.js';
 import { ManualRuns } from './manual-runs.js';
 import { type Definition, NodeSchedules } from './node-schedules.js';
+import { discardOutdatedFailures } from './outdated-failures.js';
 import { ProgressStore } from './progress-store.js';
+import { RunRecords } from './run-records.js';
 import { ScheduleRecords } from './schedule-records.js';
 import { assertAdmissible, type ScheduleLimits } from './schedule-request.js';
 import { conflictText, fieldWarningsOf, problemsOf, viewOf, warningText } from './schedule-status.js';
@@ -38,6 +41,7 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
   private readonly fixed: NodeSchedules;
   private readonly copies: EarlierCopies;
   private readonly lastRuns: LastRuns;
+  private readonly runRecords: RunRecords;
   private readonly deliveries: ScheduledDeliveries;
   private readonly maxBytes: number;
   private readonly changing = new Semaphore(1);
@@ -54,6 +58,7 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(BROKER_SETTINGS) settings: Pick<WithSecrets, 'schedules' | 'message'>,
+    @Inject(DeadLettersService) private readonly deadLetters?: DeadLettersService,
   ) {
     this.clock = topicQueues.clock;
     this.role = new Role(engine, 'schedules', this.logger);
@@ -70,26 +75,33 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
       this.fixed.add(schedule);
     }
     this.lastRuns = new LastRuns(engine);
-    this.deliveries = new ScheduledDeliveries((name) => this.records.find(name), this.lastRuns, this.clock);
+    this.runRecords = new RunRecords(engine);
+    this.deliveries = new ScheduledDeliveries(
+      (name) => this.records.find(name),
+      this.lastRuns,
+      this.runRecords,
+      this.clock,
+      (listener) => this.onGoodRun(listener),
+    );
     topicQueues.interceptor = this.deliveries;
   }
 
-  /**
-   * Adds a schedule of a cron method, before the engine is open. The method's listener then gets one call for
-   * all the times that have passed.
-   * @returns false if this node has a schedule with that name
-   */
-  addForMethod(listener: string, settings: ScheduleSettings): boolean {
-    if (this.fixed.find(settings.name) !== undefined) return false;
-    if (this.engine.isGuest !== true) this.fixed.add(new Schedule(settings, 'code'));
-    const { methods } = this.deliveries;
-    methods.set(listener, [...(methods.get(listener) ?? []), settings.name]);
-    return true;
+  /** Whether this node's settings or code have a schedule with this name. Ask before the engine is open. */
+  defines(name: string): boolean {
+    return this.fixed.find(name) !== undefined;
   }
 
-  /** Call it right before a cron method is called. */
-  noteMethodStart(listener: string): void {
-    this.deliveries.noteStart(listener);
+  /**
+   * Adds a cron method and its schedules, before the engine is open. The method's listener then gets one call for all
+   * the times that have passed. The caller adds the result to the lifecycle.
+   */
+  addMethod(options: CronMethodSettings, settings: readonly ScheduleSettings[]): CronMethod {
+    const { engine, runRecords: records, clock, logger } = this;
+    const schedules = settings.map((each) => new Schedule(each, 'code'));
+    if (engine.isGuest !== true) for (const schedule of schedules) this.fixed.add(schedule);
+    const method = new CronMethod(options, schedules, { engine, records, clock, logger });
+    this.deliveries.methods.set(options.name, method);
+    return method;
   }
 
   /** The earliest due time of any schedule. Undefined if there is none. */
@@ -100,14 +112,12 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
 
   /** Sorted by name. */
   all(): readonly ScheduleView[] {
-    const runsByName = this.lastRuns.all();
-    const views = this.records.all().map((schedule) => this.viewOf(schedule, runsByName));
-    return views.toSorted(byName(({ name }) => name));
+    return this.viewsOf(this.records.all()).toSorted(byName(({ name }) => name));
   }
 
   /** @throws {OperationError} 404 */
   get(name: string): ScheduleView {
-    return this.viewOf(this.existing(name), this.lastRuns.all());
+    return this.viewsOf([this.existing(name)])[0] as ScheduleView;
   }
 
   /** For the overview. */
@@ -118,7 +128,12 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
   /** Makes the changes of other nodes visible to {@link all} and {@link get}. */
   async refresh(): Promise<void> {
     await this.engine.control.refresh();
-    await this.fixed.refresh();
+    await Promise.all([this.fixed.refresh(), this.refreshRuns()]);
+  }
+
+  /** Keeps the run of a node that has died out of {@link all} and {@link problems}. */
+  refreshRuns(): Promise<void> {
+    return this.runRecords.refresh();
   }
 
   /**
@@ -172,6 +187,25 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     return new ManualRuns(this.engine.control, this.topicQueues, this.copies).run(schedule, idempotencyKey);
   }
 
+  /**
+   * Makes the node of a cron method's run abort its signal and stop waiting for it. The run then counts as failed.
+   * @param startedAt of the run that the operator means, so that a late request cannot end the next one
+   * @throws {OperationError} 404, or 409 if there is no such run
+   */
+  async abandon(name: string, startedAt?: number): Promise<ScheduleRunning> {
+    await this.refresh();
+    const { running } = this.get(name);
+    if (running === undefined) throw new OperationError(409, `no cron method is running for schedule ${name}`, 'name');
+    const { run } = this.runRecords.get(running.dispatcher);
+    const isMeant = run !== undefined && (startedAt ?? run.startedAt) === run.startedAt;
+    if (
+      isMeant &&
+      (await this.runRecords.replace(running.dispatcher, run.token, { run: { ...run, isAbandoned: true } }))
+    )
+      return { ...running, isAbandoned: true };
+    throw new OperationError(409, `that run of ${name} has ended, so nothing was abandoned`, 'startedAt');
+  }
+
   /** Resolves when this node has published what is due now, or failed to. For tests that move the clock. */
   async settled(): Promise<void> {
     await this.runner?.settled();
@@ -219,6 +253,14 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     this.runner?.wake();
   }
 
+  /** It must not delay the delivery, which may belong to the redrive that holds the dead letters. */
+  private onGoodRun(listener: string): void {
+    if (this.deadLetters === undefined) return;
+    discardOutdatedFailures(this.deadLetters, listener).catch((error: unknown) => {
+      if (!this.isStopping) this.logger.warn(`cannot discard the old failures of ${listener}: ${errorMessage(error)}`);
+    });
+  }
+
   private onLead(leadership: Leadership): void {
     if (this.isStopping) return leadership.release();
     void this.runner?.stop();
@@ -247,16 +289,19 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     return schedule;
   }
 
-  private viewOf(schedule: Schedule, runsByName: ReadonlyMap<string, readonly ScheduleOutcome[]>): ScheduleView {
-    const { name } = schedule;
-    const [progress, unsavedReason] = [this.progress.get(name), this.progress.problemOf(name)];
-    const runs = runsByName.get(name.toLowerCase()) ?? [];
-    return viewOf(schedule, {
-      progress,
-      unsavedReason,
-      runs,
-      definition: this.fixed.find(name),
-      nowMs: this.clock.now(),
+  private viewsOf(schedules: readonly Schedule[]): readonly ScheduleView[] {
+    const nowMs = this.clock.now();
+    const [runsByName, runningByName] = [this.lastRuns.all(), this.runRecords.running(nowMs)];
+    return schedules.map((schedule) => {
+      const { name } = schedule;
+      return viewOf(schedule, {
+        progress: this.progress.get(name),
+        unsavedReason: this.progress.problemOf(name),
+        runs: runsByName.get(name.toLowerCase()) ?? [],
+        running: runningByName.get(name),
+        definition: this.fixed.find(name),
+        nowMs,
+      });
     });
   }
 }

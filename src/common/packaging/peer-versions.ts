@@ -52,7 +52,7 @@ function majorOf(versionOrRange: string): number {
 }
 
 /** Undefined if the package is missing, which its loader reports, or is inside a bundle. */
-function installedVersion(name: string): string | undefined {
+export function installedVersion(name: string): string | undefined {
   try {
     const load = installedRequire();
     // Some packages do not export their manifest, and Plug'n'Play has no folders to search.

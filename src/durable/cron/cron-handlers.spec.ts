@@ -102,6 +102,24 @@ describe('a cron method', () => {
     expect(app.get(DispatcherRegistry).dispatchers[0].timeoutMs).toBeGreaterThan(500 * HOUR);
   });
 
+  it.each([
+    ['@minutely', 5],
+    ['@hourly', 30],
+    ['@monthly', 360],
+  ])('for %s becomes a problem when its run at 00:30 has taken %d minutes', async (expression, minutes) => {
+    const gate = new Gate();
+    work = () => gate.opened;
+    const schedules = await start(digests(expression));
+    await schedules.run('digest');
+    await until(() => runs.length > 0);
+    clock.advance(minutes * 60_000 - 1);
+    await schedules.settled();
+    expect(schedules.problems()).toEqual([]);
+    clock.advance(1);
+    expect(schedules.problems()).toMatchObject([{ message: expect.stringContaining('since 2030-01-01T00:30:00Z') }]);
+    gate.open();
+  });
+
   it('runs once for the times that pass during a slow startup', async () => {
     class Migrating extends digests() {
       constructor(@Inject(SchedulesService) private readonly schedules: SchedulesService) {

@@ -12,13 +12,13 @@ export interface DurableCronOptions {
   readonly utcOffset?: number | undefined;
   /** This process neither schedules nor runs the method. Default false. */
   readonly disabled?: boolean | undefined;
-  /** Changes nothing, because runs never overlap. */
+  /** A shutdown waits for the run, however long it takes. By default it waits for `events.shutdownGraceMs`. */
   readonly waitForCompletion?: true | undefined;
 }
 
 /** @internal */
 export interface CronDeclaration extends HandlerDeclaration, DurableCronOptions {
-  readonly expression: string;
+  readonly expression: string | undefined;
 }
 
 const DECORATOR = '@DurableCron';
@@ -40,11 +40,12 @@ const UNSUPPORTED: Readonly<Record<string, string>> = {
  * Times that pass during a run, an outage or a deploy become one run. A run that a crash has cut off runs again. By
  * default a run has no timeout, and one that throws is not retried.
  *
- * @param expression as for `@Cron`: five fields, six with seconds first, a `CronExpression`, or a nickname
+ * @param expression as for `@Cron`: five fields, six with seconds first, a `CronExpression`, or a nickname. It may
+ *   be undefined if the module's option `handlers.cron` has it.
  * @throws {InvalidValueError} at load time, for an invalid option. An invalid expression or zone fails startup.
  */
-export function DurableCron(expression: string, options: DurableCronOptions): MethodDecorator {
-  if (typeof expression !== 'string') {
+export function DurableCron(expression: string | undefined, options: DurableCronOptions): MethodDecorator {
+  if (typeof (expression ?? '') !== 'string') {
     const rule = 'must be a string; for one run at a date, publish a message with deliverAt';
     throw new InvalidValueError(`the expression of ${DECORATOR}`, String(expression), rule);
   }
