@@ -91,6 +91,12 @@ const ROUTES = [
     "Publish a schedule's message now",
     { body: 'Empty', response: 'ScheduleRun' },
   ],
+  [
+    'POST /schedules/{name}/abandon',
+    'admin',
+    'Abandon the run of a cron method',
+    { body: 'AbandonRequest', response: 'ScheduleRunning' },
+  ],
   ['GET /queues', 'read', 'List job queues by name', { query: 'QueueListQuery', response: 'QueueList' }],
   ['GET /queues/detail', 'read', 'Describe a queue and its workers', { query: 'QueueQuery', response: 'QueueDetail' }],
   [

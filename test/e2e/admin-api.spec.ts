@@ -6,6 +6,8 @@ import { FlowProducer, Queue } from 'bullmq';
 import request from 'supertest';
 import { mmmqConnection } from '../../src/bullmq/index.js';
 import { DispatcherSupervisor } from '../../src/broker/dispatcher/index.js';
+import { RunRecords } from '../../src/broker/schedules/run-records.js';
+import { ENGINE } from '../../src/core/index.js';
 import { DispatcherModule, OperationsModule } from '../../src/index.js';
 import { brokerApplication, SILENT } from '../support/broker-application.js';
 import { snapshot, temporaryDirectories } from '../support/temporary-directory.js';
@@ -190,6 +192,10 @@ describe('the admin API', () => {
     expect((await call('PUT /schedules/s', { ...yearly, timezone: 'Asia/Seoul' })).status).toBe(200);
     expect((await ok('GET /schedules')).items).toMatchObject([{ name: 's', source: 'api', lastAt: null }]);
     expect(await ok('POST /schedules/s/runs', {})).toMatchObject({ topic: 'tick', offset: 0, isRepeat: false });
+    const [{ id: node, host, startedAtMs: nodeStartedAt }] = await app.get(ENGINE).nodes();
+    const run = { token: 't', schedule: 's', id, startedAt: 1, overdueAt: 2, node, nodeStartedAt, host, pid: 1 };
+    await new RunRecords(app.get(ENGINE)).replace('s', undefined, { run });
+    expect(await ok('POST /schedules/s/abandon', { startedAt: 1 })).toMatchObject({ node, isAbandoned: true });
     await ok('DELETE /schedules/s');
     expect(await ok('POST /retention/run')).toMatchObject({ messages: 0 });
     expect(await ok('POST /topics/a/purge', { confirm: 'a' })).toMatchObject({ messages: 3 });
@@ -197,7 +203,7 @@ describe('the admin API', () => {
 
     const audit = await ok('GET /audit');
     expect(audit.items[0]).toMatchObject({ actor: 'admin', act: 'topic.purge', target: 'a', result: 'ok' });
-    expect(audit.items).toHaveLength(29);
+    expect(audit.items).toHaveLength(30);
     expect(await ok('GET /queues')).toMatchObject({ total: 0, items: [] });
     expect([...called].sort()).toEqual(routesWhere(false));
     expect(JSON.stringify([audit, logged])).not.toContain('secret-for');

@@ -1,5 +1,11 @@
 import { type Command, Option } from 'commander';
-import type { ScheduleRequest, ScheduleRun, ScheduleView } from '../../admin-api/index.js';
+import type {
+  AbandonRequest,
+  ScheduleRequest,
+  ScheduleRun,
+  ScheduleRunning,
+  ScheduleView,
+} from '../../admin-api/index.js';
 import { jsonMistakeIn, mistakeText } from '../json-mistake.js';
 import { header, repeated } from './arguments.js';
 import { route } from './broker.client.js';
@@ -27,7 +33,7 @@ const COLUMNS: readonly Column<ScheduleView>[] = [
   { title: 'PROBLEM', kind: 'text', of: problemText },
 ];
 
-/** Adds `schedules list`, `put`, `run` and `delete`. */
+/** Adds `schedules list`, `put`, `run`, `abandon` and `delete`. */
 export function addScheduleCommands(program: Command, commands: Commands): void {
   const schedules = program.command('schedules').description('list, change and run cron schedules');
   const listing = schedules.command('list').description('list schedules with their times and last outcomes');
@@ -52,6 +58,11 @@ export function addScheduleCommands(program: Command, commands: Commands): void 
     .description("publish a schedule's message now; its due times do not change")
     .option('--idempotency-key <key>', 'a repeated command with this key publishes no second message', idempotencyKey);
   commands.define(running, run);
+  const abandoning = schedules
+    .command('abandon <name>')
+    .description('give up the hung run of a cron method, so that its next run can start')
+    .option(...YES);
+  commands.define(abandoning, abandon);
   const deleting = schedules
     .command('delete <name>')
     .description('delete an added schedule')
@@ -59,17 +70,23 @@ export function addScheduleCommands(program: Command, commands: Commands): void 
   commands.define(deleting, remove);
 }
 
-function outcomeText({ lastRun }: ScheduleView): string | undefined {
+function runningText({ startedAt, pid, host }: ScheduleRunning): string {
+  return `since ${instant(startedAt)} in process ${pid} on ${host}`;
+}
+
+function outcomeText({ lastRun, running }: ScheduleView): string | undefined {
+  if (running !== undefined) return `running ${runningText(running)}`;
   if (lastRun === undefined) return undefined;
   const { error, durationMs, startedAt } = lastRun;
   const took = durationMs === undefined ? '' : ` (${age(durationMs)})`;
   return `${error === undefined ? 'ok' : 'failed'} at ${instant(startedAt)}${took}`;
 }
 
-function problemText({ problem, failure, conflict, warning, lastRun }: ScheduleView): string | undefined {
+function problemText({ problem, failure, conflict, warning, lastRun, running }: ScheduleView): string | undefined {
+  const overdue = running?.isOverdue === true ? 'the run is overdue' : undefined;
   const failedRun = lastRun?.error && `${lastRun.dispatcher} failed: ${lastRun.error}`;
   const failing = failure ? `failing since ${instant(failure.since)}: ${problem}. ${failure.remedy}` : problem;
-  return [failing, failedRun, conflict, warning].filter((text) => text !== undefined).join('; ') || undefined;
+  return [overdue, failing, failedRun, conflict, warning].filter((text) => text !== undefined).join('; ') || undefined;
 }
 
 async function put({ client, output, options }: Context<PutOptions>, name: string): Promise<void> {
@@ -98,6 +115,18 @@ async function run(context: Context<{ readonly idempotencyKey?: string }>, name:
   const { id, topic, offset, isRepeat } = published;
   const verb = isRepeat ? 'This key has already published' : 'Published';
   await context.output.result(published, () => [`${verb} ${id} to ${topic} at offset ${offset}.`]);
+}
+
+async function abandon(context: Context, name: string): Promise<void> {
+  const { client, output } = context;
+  let running: ScheduleRunning | undefined;
+  for await (const page of client.pages<ScheduleView>('schedules', {}))
+    running ??= page.find((each) => each.name === name)?.running;
+  const effect = `This abandons the run of ${name}${running ? `, in progress ${runningText(running)}` : ''}`;
+  await confirm(context, async () => `${effect}. Its code may go on beside the next run`);
+  const body: AbandonRequest = { startedAt: running?.startedAt };
+  const abandoned = await client.call<ScheduleRunning>('POST', route`schedules/${name}/abandon`, { body });
+  await output.result(abandoned, () => [`Abandoned the run of ${name}, in progress ${runningText(abandoned)}.`]);
 }
 
 async function remove(context: Context, name: string): Promise<void> {

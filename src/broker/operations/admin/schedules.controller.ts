@@ -1,11 +1,14 @@
 import { Controller, Delete, Get, Param, Post, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
-import { pageByName } from '../../../admin-api/index.js';
+import { type AbandonRequest, pageByName } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
+import { object, optional, time } from '../../management/index.js';
 import { scheduleOfRequest } from '../../schedules/index.js';
 import { AdminController } from './admin.controller.js';
 import type { AdminExchange } from './admin.exchange.js';
 import { ADMIN_PATH } from './admin.services.js';
 import { IDEMPOTENCY_KEY, NOTHING, PAGE_QUERY } from './requests.js';
+
+const ABANDON = object<AbandonRequest>({ startedAt: optional(time) });
 
 /** Cron schedules. */
 @Controller({ path: `${ADMIN_PATH}/schedules`, version: VERSION_NEUTRAL })
@@ -55,6 +58,16 @@ export class SchedulesController extends AdminController {
       exchange.caller.countMessages(1);
       return exchange.audited({ act: 'schedule.run', target: name }, () =>
         this.services.schedules.run(name, key, (topic) => this.assertMayUse(exchange, topic)),
+      );
+    });
+  }
+
+  @Post(':name/abandon')
+  abandon(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'admin', async (exchange) => {
+      const { startedAt } = await exchange.body(ABANDON);
+      return exchange.audited({ act: 'schedule.abandon', target: name }, () =>
+        this.services.schedules.abandon(name, startedAt),
       );
     });
   }

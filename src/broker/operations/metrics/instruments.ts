@@ -25,6 +25,11 @@ export class Instruments {
     'schedule',
     'cause',
   );
+  readonly cronOverdue = this.gauge(
+    'cron_overdue_seconds',
+    'How long the run of a cron method is overdue.',
+    'schedule',
+  );
   readonly scheduleConflict = this.gauge('schedule_conflict', '1 if nodes define a schedule differently.', 'schedule');
   readonly deliveries = this.counter('deliveries_total', 'Results of deliveries.', 'dispatcher', 'outcome');
   readonly clusterDeliveries = this.counter(

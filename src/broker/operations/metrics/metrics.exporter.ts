@@ -121,6 +121,7 @@ export class MetricsExporter {
       if (await inTime(this.engine.refresh().then(() => true))) {
         await this.copyDispatchers(instruments);
         await this.copyNodes(instruments);
+        await this.schedules.refreshRuns();
       }
     } catch (error) {
       // An unreachable engine must not hide mmmq_storage_problems, which reports it.
@@ -134,11 +135,13 @@ export class MetricsExporter {
     return instruments.registry.metrics();
   }
 
-  private copySchedules({ schedulesLate, scheduleFailing, scheduleConflict }: Instruments): void {
+  private copySchedules({ schedulesLate, scheduleFailing, scheduleConflict, cronOverdue }: Instruments): void {
     const [views, nowMs] = [this.schedules.all(), this.topicQueues.clock.now()];
     const secondsSince = (ms: number): number => Math.max(0, nowMs - ms) / 1000;
     schedulesLate.set(secondsSince(views.reduce((min, { nextAt }) => Math.min(min, nextAt ?? Infinity), Infinity)));
-    for (const each of [scheduleFailing, scheduleConflict]) each.reset();
+    for (const each of [scheduleFailing, scheduleConflict, cronOverdue]) each.reset();
+    for (const { name: schedule, running } of views)
+      if (running !== undefined) cronOverdue.set({ schedule }, secondsSince(running.overdueAt));
     const troubled = views.filter(({ failure, conflict }) => failure !== undefined || conflict !== undefined);
     for (const { name: schedule, failure, conflict } of troubled.slice(0, MAX_NAMED_SCHEDULES)) {
       if (failure !== undefined) scheduleFailing.set({ schedule, cause: failure.cause }, secondsSince(failure.since));

@@ -19,6 +19,7 @@ import { type Column, Table } from '../../ui/table.js';
 import { Time } from '../../ui/time.js';
 import { toast } from '../../ui/toasts.js';
 import { WhenLoaded } from '../../ui/when-loaded.js';
+import { AbandonButton, OverdueNotice, Running } from './running.js';
 import { ScheduleDialog } from './schedule-dialog.js';
 
 const FIXED = {
@@ -46,7 +47,13 @@ const COLUMNS: readonly Column<ScheduleView>[] = [
       </>
     ),
   },
-  { title: 'Last run', cell: ({ lastRun }) => (lastRun === undefined ? '–' : <LastRun run={lastRun} />) },
+  {
+    title: 'Last run',
+    cell: ({ lastRun, running }) => {
+      if (running !== undefined) return <Running run={running} />;
+      return lastRun === undefined ? '–' : <LastRun run={lastRun} />;
+    },
+  },
   {
     title: 'Last due',
     kind: 'number',
@@ -59,6 +66,7 @@ const COLUMNS: readonly Column<ScheduleView>[] = [
     kind: 'actions',
     cell: (schedule) => (
       <div class="actions">
+        {schedule.running && <AbandonButton name={schedule.name} run={schedule.running} />}
         <Button isSmall scope="admin" onClick={() => dialog.set(<RunDialog schedule={schedule} />)}>
           Run now
         </Button>
@@ -128,9 +136,10 @@ function LastRun({ run: { startedAt, durationMs, error } }: { readonly run: Sche
 }
 
 function Notices({ schedule }: { readonly schedule: ScheduleView }): VNode {
-  const { name, problem = '', failure, conflict, warning, lastRun } = schedule;
+  const { name, problem = '', failure, conflict, warning, lastRun, running } = schedule;
   return (
     <>
+      {running?.isOverdue === true && <OverdueNotice name={name} run={running} />}
       {failure && (
         <Notice kind="error">
           <strong>{name}</strong> has been failing since <Time at={failure.since} />: {visible(problem)}.{' '}
