@@ -6,12 +6,12 @@ export type ContextValues = Record<string, string>;
 /** Carries values such as the tenant from a request to the listeners and processors of its events and jobs. */
 export interface ContextOptions {
   /**
-   * Called synchronously by each `produce` and `add`. It returns strings, with at most 1,024 bytes as JSON. A value
-   * that is undefined or null is left out. Any other result rejects the call, and nothing is stored.
+   * Called synchronously by each `produce` and `add`. It returns strings, with at most 1,024 bytes as JSON. A number
+   * is stored as text, and undefined or null is left out. Any other result rejects the call, and nothing is stored.
    *
    *     capture: () => ({ tenant: cls.get('tenant') })
    */
-  readonly capture: () => Readonly<Record<string, string | null | undefined>> | undefined;
+  readonly capture: () => Readonly<Record<string, string | number | bigint | null | undefined>> | undefined;
   /**
    * Called around each attempt of a listener or a processor. It must call `run`. If it throws, the attempt fails.
    *
@@ -40,10 +40,13 @@ export function captureContext(options: ContextOptions): ContextValues | undefin
   const entries = Object.entries(captured).filter(([, value]) => value !== undefined && value !== null);
   if (entries.length === 0) return undefined;
   for (const [name, value] of entries) {
-    if (typeof value !== 'string')
-      throw captureError(`a value of type ${typeof value} for ${name}`, 'return only strings, as with String(id)');
+    if (typeof value !== 'string' && typeof value !== 'bigint' && !Number.isFinite(value))
+      throw captureError(
+        `a value of type ${typeof value} for ${name}`,
+        'return only strings and finite numbers, as with String(id)',
+      );
   }
-  const values = Object.fromEntries(entries) as ContextValues;
+  const values = Object.fromEntries(entries.map(([name, value]) => [name, String(value)]));
   const bytes = Buffer.byteLength(jsonOf(values));
   if (bytes <= MAX_BYTES) return values;
   throw captureError(

@@ -212,7 +212,7 @@ export function describeTenantContext(newStore: () => Promise<MmmqOptions['store
       const cases: [() => unknown, RegExp][] = [
         [() => ({ tenant: `${LONGEST}x` }), /returned 1025 bytes as JSON, and the limit is 1024; capture ids/],
         [() => ({ tenant: 'é'.repeat(600) }), /1213 bytes/],
-        [() => ({ user: 7 }), /a value of type number for user; return only strings/],
+        [() => ({ user: NaN }), /a value of type number for user; return only strings/],
         [async () => ({ tenant: 'acme' }), /not a promise/],
       ];
       for (const call of Object.values(calls)) {
