@@ -1,8 +1,14 @@
 import { Logger } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
-import { modulesWith } from '../common/lifecycle/index.js';
+import { loggerThatTestsShow, modulesWith, wrapHookCallers } from '../common/lifecycle/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
-import { DURABLE_DECLARATIONS, DURABLE_HANDLERS, LISTENER_DECLARATIONS, LISTENER_RECEIVER } from '../core/index.js';
+import {
+  DURABLE_DECLARATIONS,
+  DURABLE_HANDLERS,
+  ENGINE,
+  LISTENER_DECLARATIONS,
+  LISTENER_RECEIVER,
+} from '../core/index.js';
 
 const logger = new SafeLogger(new Logger('Broker'));
 
@@ -19,6 +25,27 @@ export function warnOfIdleListeners(modules: ModulesContainer): void {
     logger.warn(
       `the durable handlers of ${handlers} never run; import MmmqModule in place of LocalModule or BrokerModule`,
     );
+}
+
+let isWatching = false;
+
+/**
+ * Makes every application without a broker warn of its durable handlers at startup. Their decorators call this, because
+ * such an application runs no other code of this package.
+ */
+export function watchForIdleHandlers(): void {
+  if (isWatching) return;
+  isWatching = true;
+  wrapHookCallers((modules, hook, callHooks) => {
+    const startsWithoutBroker = hook === 'onModuleInit' && modulesWith(modules, ENGINE).length === 0;
+    const handlers = startsWithoutBroker ? idleClasses(modules, DURABLE_DECLARATIONS, DURABLE_HANDLERS) : '';
+    if (handlers !== '')
+      new SafeLogger(loggerThatTestsShow('MmmqModule')).warn(
+        `the durable handlers of ${handlers} never run, and their events are not stored; import ` +
+          'MmmqModule.forRoot in this application or test. A process that should only publish also sets work: false',
+      );
+    return callHooks();
+  });
 }
 
 /** The names of the classes with the metadata. Empty if the application has the receiver that calls them. */

@@ -1,4 +1,5 @@
 import 'reflect-metadata';
+import { watchForIdleHandlers } from '../broker/idle-listeners.warning.js';
 import type { OptionRules } from '../common/options/index.js';
 import { listenerNameProblem } from '../consumer/index.js';
 import { DURABLE_DECLARATIONS, InvalidValueError } from '../core/index.js';
@@ -50,6 +51,7 @@ export function declareHandler<Declaration extends HandlerDeclaration>(
 
 /** Records a class decorator, whose method may be inherited or a field. */
 export function declareOnPrototype(prototype: object, method: string, declaration: HandlerDeclaration): void {
+  watchForIdleHandlers();
   const own = new Map(declaredOnPrototype(prototype));
   own.set(method, [...(own.get(method) ?? []), declaration]);
   Reflect.defineMetadata(DURABLE_DECLARATIONS, own, prototype);

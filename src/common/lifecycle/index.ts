@@ -21,4 +21,5 @@ export {
   REQUEST_CONTEXT_ID,
   SELF_DECLARED_DEPS_METADATA,
   validationLoaders,
+  wrapHookCallers,
 } from './nest-internals.js';
