@@ -143,18 +143,21 @@ export class ListenerCalls {
   }
 
   private logTimeout(call: ListenerCall): void {
+    const context = this.executor.contextNameOf(call.delivery.dispatcher);
     const option = this.log.isLocal ? 'the option timeoutMs' : "the dispatcher's timeout";
     this.log.logger.warn(
       `${describe(call, this.log)}: the listener is still running and its signal has aborted; ` +
-        `if it needs more time, raise ${option} or call context.extend(ms)`,
+        `if it needs more time, raise ${option} or call ${context}.extend(ms)`,
     );
   }
 
   private abandon(call: ListenerCall, afterMs: number): void {
     this.abandoned += 1;
+    const context = this.executor.contextNameOf(call.delivery.dispatcher);
     this.log.logger.error(
       `${describe(call, this.log)}: the listener has not returned after ${afterMs} ms and is abandoned; it may ` +
-        'overlap with later calls; pass context.signal to what it waits for, or raise the option abandonAfterTimeouts',
+        `overlap with later calls; pass ${context}.signal to what it waits for, or raise the option ` +
+        'abandonAfterTimeouts',
     );
     this.finish(call, { kind: 'later', reason: 'the listener was abandoned', report: { call: 'abandoned', afterMs } });
   }

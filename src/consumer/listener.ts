@@ -35,6 +35,8 @@ export interface Listener {
   readonly schema?: ContentSchema | undefined;
   readonly inbox?: InboxConsumer | undefined;
   readonly options: MessageListenerOptions;
+  /** Its method gets no context, and an error after its timeout uses a resend like any other. */
+  readonly isDurableHandler?: boolean | undefined;
   /** @throws whatever the method throws or rejects with */
   call(content: unknown, context: MessageContext): Promise<void>;
 }

@@ -17,7 +17,7 @@ import { ListenerRouter } from './listener.router.js';
 import type { InboxContext, MessageContext } from './message-context.js';
 import { Reject } from './reject.error.js';
 import { RetryLater } from './retry-later.error.js';
-import { failureOf, readable, stackOf, truncate, verdictOf } from './verdict.js';
+import { failureOf, NEVER_ABORTED, readable, stackOf, truncate, verdictOf } from './verdict.js';
 
 const NOT_CALLED = 'was not called, because the message is invalid';
 const APPLIED: Result = { kind: 'applied' };
@@ -101,6 +101,15 @@ export class MessageExecutor {
     const listener = this.router?.routeOf(message).listener?.name;
     if (listener === undefined) return;
     void reportError(this.settings, error, message, { kind: 'rejected', reason: error.message, listener });
+  }
+
+  /**
+   * How the listeners of a dispatcher reach `signal` and `extend`, for advice.
+   * @internal
+   */
+  contextNameOf(dispatcher: string): string {
+    const listener = this.router?.listeners.find(({ options }) => options.name === dispatcher);
+    return listener?.isDurableHandler === true ? 'currentHandler()' : 'context';
   }
 
   private withoutListener(context: MessageContext, contractId: string | undefined): Result {
@@ -192,7 +201,8 @@ export class MessageExecutor {
       if (restoring === undefined) return await attempt();
       return await runInContext(restoring, contextInHeaders(context.headers), attempt);
     } catch (thrown) {
-      const failure = this.failed(`${this.log.describe(context)}: ${listener.name}`, readable(thrown), signal, isRead);
+      const excuse = listener.isDurableHandler === true ? NEVER_ABORTED : signal;
+      const failure = this.failed(`${this.log.describe(context)}: ${listener.name}`, readable(thrown), excuse, isRead);
       // After a shutdown, the next process tries again.
       const failed = this.isStopping ? { ...message, isLastAttempt: () => false } : message;
       void reportError(this.settings, thrown, failed, { ...failure, listener: listener.name, event });

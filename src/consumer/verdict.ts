@@ -21,7 +21,7 @@ export type Verdict =
 /** A dispatcher truncates reasons to this length. */
 const MAX_REASON_LENGTH = 1000;
 
-const NEVER_ABORTED = { aborted: false };
+export const NEVER_ABORTED: Pick<AbortSignal, 'aborted'> = { aborted: false };
 
 /** `Retry-After` for deliveries that can be retried right away. */
 export const RETRY_SOON_MS = 1_000;

@@ -1,4 +1,4 @@
-import { ContextIdFactory, DiscoveryService, type ModulesContainer } from '@nestjs/core';
+import { type ContextId, ContextIdFactory, DiscoveryService, type ModulesContainer } from '@nestjs/core';
 import {
   invoke,
   moduleRefOf,
@@ -12,6 +12,19 @@ import { declarationsOf, type HandlerDeclaration } from './declarations.js';
 
 /** Messages are stored under it, so it must not change. */
 const TOPIC_PREFIX = 'handler.';
+
+/** What a kind of handler adds to the call of its method. */
+export interface CallHooks {
+  /** The scope of a handler that has no single instance. */
+  readonly contextIdOf?: (payload: unknown) => ContextId;
+  /** Called synchronously before the method. */
+  readonly beforeCall?: () => void;
+}
+
+/** What `@OnEvent` provides as `REQUEST`: the one argument, or all of them. */
+export function payloadOf(args: readonly unknown[]): unknown {
+  return args.length > 1 ? args : args[0];
+}
 
 /** A method with a durable decorator, in one application. */
 export class DurableHandler<Declaration extends HandlerDeclaration = HandlerDeclaration> {
@@ -35,18 +48,22 @@ export class DurableHandler<Declaration extends HandlerDeclaration = HandlerDecl
     this.declarations = [first];
   }
 
+  get isRequestScoped(): boolean {
+    return !this.provided.wrapper.isDependencyTreeStatic();
+  }
+
   /** Like Nest's own decorators, it runs no guard, pipe or interceptor. Those of a controller are meant for HTTP. */
-  call(args: readonly unknown[], trigger: Trigger): Promise<void> {
+  call(args: readonly unknown[], trigger: Trigger, hooks: CallHooks = {}): Promise<void> {
     return runAsHandler(this.name, trigger, async () => {
-      await invoke(this.provided.instance ?? (await this.scopedInstance(args)), this.method, args);
+      const instance = this.provided.instance ?? (await this.scopedInstance(payloadOf(args), hooks));
+      hooks.beforeCall?.();
+      await invoke(instance, this.method, args);
     });
   }
 
-  /** `REQUEST` is what `@OnEvent` provides: the one argument, or all of them. */
-  private scopedInstance(args: readonly unknown[]): Promise<object> {
+  private scopedInstance(payload: unknown, { contextIdOf }: CallHooks): Promise<object> {
     const { wrapper } = this.provided;
-    const payload = args.length > 1 ? args : args[0];
-    const contextId = ContextIdFactory.getByRequest({ payload });
+    const contextId = contextIdOf?.(payload) ?? ContextIdFactory.getByRequest({ payload });
     moduleRefOf(wrapper).registerRequestByContextId(payload, contextId);
     return resolveInScope(wrapper, contextId);
   }

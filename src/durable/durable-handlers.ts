@@ -27,6 +27,7 @@ const DELIVERY: LocalDeliveryOptions = { start: 'first', batch: undefined };
 export class DurableHandlers implements HandlerHost {
   /** The delivery options of the handlers, by name. Filled by {@link connect}. */
   readonly deliveries: Map<string, LocalDeliveryOptions> = new Map();
+  readonly longFailures: Map<string, unknown> = new Map();
   pendingWrites = 0;
   private connected: Promise<void> | undefined;
 
@@ -50,7 +51,13 @@ export class DurableHandlers implements HandlerHost {
 
   listen({ name, label, topic }: DurableHandler, delivery: LocalDeliveryOptions, call: Listener['call']): void {
     this.deliveries.set(name, { ...DELIVERY, ...delivery });
-    this.explorer.add({ name: label, patterns: [TopicPattern.of(topic)], options: { name }, call });
+    this.explorer.add({
+      name: label,
+      patterns: [TopicPattern.of(topic)],
+      options: { name },
+      isDurableHandler: true,
+      call,
+    });
   }
 
   private async connectAll(): Promise<void> {

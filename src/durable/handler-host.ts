@@ -12,6 +12,8 @@ export interface HandlerHost {
   readonly options: DurableOptions;
   /** Events that are emitted and not stored yet. The test helpers wait for them. */
   pendingWrites: number;
+  /** The latest error of each handler with long retries, by its name. The test helpers do not wait for those. */
+  readonly longFailures: Map<string, unknown>;
   /** A provider of any module. */
   get<Value>(token: InjectionToken<Value>): Value;
   /**

@@ -17,6 +17,7 @@ import {
   ENGINE,
   type Engine,
   ErrorCode,
+  errorMessage,
   MmmqError,
   settingsError,
   stagingOf,
@@ -122,7 +123,8 @@ export async function advanceClock(
  * Waits until the dispatchers of the application's `LocalModule` or `BrokerModule` have delivered or dead-lettered
  * every stored message. That includes the messages of committed transactions, and delayed and scheduled messages that
  * are due. Backoffs take real time, unless {@link withMemoryStorage} has `backoffOnClock`.
- * @throws {MmmqError} after `timeoutMs`, naming a message that is still waiting
+ * @throws {MmmqError} after `timeoutMs`, naming a message that is still waiting; or as soon as a durable handler
+ * waits for one of its long retries in real time
  */
 export async function untilDelivered(app: INestApplicationContext, options: UntilDeliveredOptions = {}): Promise<void> {
   const deadline = deadlineOf(options);
@@ -144,6 +146,7 @@ interface Deadline {
 interface Undelivered {
   readonly description: string;
   readonly isBackingOff: boolean;
+  readonly dispatcher?: string;
 }
 
 function deadlineOf(options: UntilDeliveredOptions): Deadline {
@@ -176,6 +179,7 @@ async function settled(
     // A worker whose backoff has just ended needs a turn to show it.
     if (clock !== undefined) await setImmediate();
     const undelivered = [...undeliveredOf(registry, topicQueues), ...unfinishedBroadcastOf(app), ...emitsOf(app)];
+    if (clock === undefined) assertNoLongRetry(app, undelivered);
     const wakeAt = clock?.nextWakeAt ?? Infinity;
     const busy = undelivered.find(({ isBackingOff }) => !isBackingOff || wakeAt === Infinity);
     const committed = busy === undefined ? await committedMessage(app, topicQueues) : undefined;
@@ -185,6 +189,15 @@ async function settled(
     assertInTime(deadline, `${busy?.description ?? committed ?? 'a delayed or scheduled message'}${hint}`);
     await setTimeout(POLL_MS);
   }
+}
+
+function assertNoLongRetry(app: INestApplicationContext, undelivered: readonly Undelivered[]): void {
+  const { longFailures } = providerOf<{ longFailures: ReadonlyMap<unknown, unknown> }>(app, DURABLE_HANDLERS) ?? {};
+  const failing = undelivered.find(({ dispatcher, isBackingOff }) => isBackingOff && longFailures?.has(dispatcher));
+  if (failing === undefined) return;
+  const cause = longFailures?.get(failing.dispatcher);
+  const problem = `the durable handler ${failing.dispatcher} has failed: ${errorMessage(cause)}`;
+  throw new MmmqError(ErrorCode.INVALID_VALUE, `${problem}; its retries can take a day${BACKOFF_HINT}`, { cause });
 }
 
 function unfinishedBroadcastOf(app: INestApplicationContext): readonly Undelivered[] {
@@ -231,7 +244,7 @@ function undeliveredOf({ dispatchers }: DispatcherRegistry, topicQueues: TopicQu
       if (nextOffset >= end || !dispatcher.matches(topic)) return [];
       const reason = dispatcher.isPaused ? 'paused' : (lastProblem?.reason ?? 'not finished yet');
       const description = `${termsOf(dispatcher).topicOf(dispatcher.name, topic)}, offset ${nextOffset} (${reason})`;
-      return [{ description, isBackingOff: state === WorkerState.BACKING_OFF }];
+      return [{ description, isBackingOff: state === WorkerState.BACKING_OFF, dispatcher: dispatcher.name }];
     });
   });
 }

@@ -3,7 +3,7 @@
  * give us another copy than the application's.
  */
 import { randomUUID } from 'node:crypto';
-import { DiscoveryService } from '@nestjs/core';
+import { ContextIdFactory, DiscoveryService } from '@nestjs/core';
 import type { Observable } from 'rxjs';
 import { ignore } from '../../common/async/index.js';
 import { distinctProvidedObjects } from '../../consumer/index.js';
@@ -11,6 +11,7 @@ import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
 import type { EventsHandlerDeclaration } from './event.decorators.js';
 import { HandlerTopic, type Subscription } from './handler-topic.js';
+import { TenantScopes } from './tenant-scopes.js';
 import { wrapMethod } from './wrap-method.js';
 
 interface EventBus extends Pick<Observable<unknown>, 'subscribe'> {
@@ -21,13 +22,22 @@ interface EventBus extends Pick<Observable<unknown>, 'subscribe'> {
 const BUS_METHODS = ['publish', 'publishAll', 'registerSagas', 'subscribe'];
 /** The key under which `@EventsHandler` gives a class its id. A subclass without a handler inherits the id. */
 const EVENT_METADATA = '__event__';
+/** The description of the symbol under which an event has its `AsyncContext`. */
+const ASYNC_CONTEXT = 'ASYNC_CONTEXT_ATTRIBUTE';
+const CONTEXT_LOST =
+  "has an AsyncContext, which is not stored, so the handler's scoped providers are new and get the event as REQUEST; " +
+  'put what they need into the event, or keep @EventsHandler';
 const NOT_PUBLISHED =
   'has reached the event bus without publish or publishAll, as from bridgeEventsTo, so it is not stored; if it comes ' +
   'from another service, keep @EventsHandler';
 
 /** Makes each publish store a message for the `@DurableEventsHandler` classes that handle the event. */
 export function connect(handlers: readonly DurableHandler<EventsHandlerDeclaration>[], host: HandlerHost): void {
-  const subscriptions = HandlerTopic.subscriptionsOf(handlers, host);
+  const scopes = new TenantScopes(false);
+  const subscriptions = HandlerTopic.subscriptionsOf(handlers, host, {
+    // The bus gives each event a new scope, so events without a known tenant must not share one here.
+    contextIdOf: (event) => (scopes.findsTenant(event) ? scopes.contextIdOf(event) : ContextIdFactory.create()),
+  });
   // As `@EventsHandler` does. Otherwise the handlers of a base class would begin to get these events.
   for (const type of subscriptions.flatMap(({ declaration }) => declaration.events))
     if (!Reflect.hasOwnMetadata(EVENT_METADATA, type))
@@ -62,8 +72,11 @@ class BusBridge {
       Array.isArray(events) ? this.publishAll(events, publishAll) : publishAll(),
     );
     this.bus.subscribe((event) => {
-      for (const { topic } of this.subscriptionsTo(event))
-        if (!this.stored.has(event as object)) topic.warn(NOT_PUBLISHED, () => `the event ${nameOf(event)}`);
+      for (const { topic } of this.subscriptionsTo(event)) {
+        const subject = (): string => `the event ${nameOf(event)}`;
+        if (!this.stored.has(event as object)) topic.warn(NOT_PUBLISHED, subject);
+        else if (topic.handler.isRequestScoped && hasAsyncContext(event)) topic.warn(CONTEXT_LOST, subject);
+      }
     });
   }
 
@@ -95,6 +108,10 @@ class BusBridge {
     const provided = this.bus.eventIdProvider?.getEventId(type);
     return provided ?? (Reflect.getMetadata(EVENT_METADATA, type) as { id: string } | undefined)?.id;
   }
+}
+
+function hasAsyncContext(event: unknown): boolean {
+  return Object.getOwnPropertySymbols(event).some(({ description }) => description === ASYNC_CONTEXT);
 }
 
 function nameOf(event: unknown): string {

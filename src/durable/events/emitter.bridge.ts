@@ -1,22 +1,42 @@
 import { EventEmitter2 } from '@nestjs/event-emitter';
 import { ignore } from '../../common/async/index.js';
 import { distinctObjects } from '../../common/injection/index.js';
-import { modulesWith } from '../../common/lifecycle/index.js';
+import { modulesWith, providersOf } from '../../common/lifecycle/index.js';
 import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
+import type { EventSource } from './event-calls.js';
 import type { OnEventDeclaration } from './event.decorators.js';
 import { HandlerTopic, type Subscription } from './handler-topic.js';
+import { TenantScopes } from './tenant-scopes.js';
 import { wrapMethod } from './wrap-method.js';
+
+/** The description of a symbol that the package does not export. Older versions lack that provider. */
+const OPTIONS_TOKEN = 'EVENT_EMITTER_MODULE_OPTIONS';
 
 /** Makes each emit store a message for the `@DurableOnEvent` methods that match it. */
 export function connect(handlers: readonly DurableHandler<OnEventDeclaration>[], host: HandlerHost): void {
-  const subscriptions = HandlerTopic.subscriptionsOf(handlers, host);
-  const emitters = modulesWith(host.modules, EventEmitter2).map(
+  const provided = modulesWith(host.modules, EventEmitter2).map(
     (module) => module.getProviderByKey<EventEmitter2 | undefined>(EventEmitter2).instance,
   );
   // A test may have replaced the emitter with a mock.
-  for (const emitter of distinctObjects(emitters))
-    if (emitter instanceof EventEmitter2) new EmitterBridge(emitter, subscriptions).attach();
+  const emitters = [...distinctObjects(provided)].filter((emitter) => emitter instanceof EventEmitter2);
+  const subscriptions = HandlerTopic.subscriptionsOf(handlers, host, sourceOf(emitters, host));
+  for (const emitter of emitters) new EmitterBridge(emitter, subscriptions).attach();
+}
+
+function sourceOf(emitters: readonly EventEmitter2[], { modules }: HandlerHost): EventSource {
+  const options = providersOf(modules)
+    .filter(({ token }) => typeof token === 'symbol' && token.description === OPTIONS_TOKEN)
+    .map(({ instance }) => instance as { inheritRequestContextId?: boolean } | undefined);
+  const scopes = new TenantScopes(options.some((each) => each?.inheritRequestContextId));
+  return {
+    findsTenant: (payload) => scopes.findsTenant(payload),
+    contextIdOf: (payload, hadTenant) => scopes.contextIdOf(payload, hadTenant),
+    // As an emit does. A wildcard handler reads the event's name there.
+    beforeCall: (event) => {
+      for (const emitter of emitters) Reflect.set(emitter, 'event', event);
+    },
+  };
 }
 
 /** It subscribes like any listener, so the emitter's wildcards and delimiter apply. */

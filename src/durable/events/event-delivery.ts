@@ -12,3 +12,10 @@ export function eventDelivery(host: HandlerHost): LocalDeliveryOptions {
   const { maxResends, backoff } = host.get<LocalSettings>(LOCAL_SETTINGS).delivery;
   return { order, maxResends: maxResends ?? LONG_RETRIES.maxResends, backoff: backoff ?? LONG_RETRIES.backoff };
 }
+
+/** False if the application has its own limit or waits for the handler, which a test may want to see to their end. */
+export function hasLongRetries(host: HandlerHost, name: string): boolean {
+  const { delivery, listeners } = host.get<LocalSettings>(LOCAL_SETTINGS);
+  const { maxResends, maxAttempts, backoff } = { ...delivery, ...listeners.get(name) };
+  return host.options.handlers?.longRetries === true && (maxResends ?? maxAttempts ?? backoff) === undefined;
+}

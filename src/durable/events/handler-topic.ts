@@ -19,11 +19,12 @@ import {
   UnknownClass,
   writePayload,
 } from '../payload/index.js';
+import { EventCalls, type EventOrigin, type EventSource } from './event-calls.js';
 import { eventDelivery } from './event-delivery.js';
 import type { EventDeclaration } from './event.decorators.js';
 
 /** The content of a message in a handler's topic. */
-interface StoredEvent {
+interface StoredEvent extends EventOrigin {
   readonly event: string;
   /** That of the first argument, for the console. */
   readonly class: string | undefined;
@@ -61,8 +62,9 @@ export class HandlerTopic implements PayloadRules {
   private readonly warned = new Set<string>();
 
   private constructor(
-    private readonly handler: DurableHandler<EventDeclaration>,
+    readonly handler: DurableHandler<EventDeclaration>,
     private readonly host: HandlerHost,
+    private readonly calls: EventCalls,
   ) {
     const { provided, method, declarations, label } = handler;
     const parameters = (Reflect.getMetadata('design:paramtypes', provided.prototype, method) ?? []) as unknown[];
@@ -79,9 +81,10 @@ export class HandlerTopic implements PayloadRules {
   static subscriptionsOf<Declaration extends EventDeclaration>(
     handlers: readonly DurableHandler<Declaration>[],
     host: HandlerHost,
+    source: EventSource,
   ): readonly Subscription<Declaration>[] {
     return handlers.flatMap((handler) => {
-      const topic = new HandlerTopic(handler, host);
+      const topic = new HandlerTopic(handler, host, new EventCalls(handler, host, source));
       host.listen(handler, eventDelivery(host), (content, context) => topic.deliver(content, context));
       return handler.declarations.map((declaration) => ({ declaration, topic }));
     });
@@ -110,7 +113,8 @@ export class HandlerTopic implements PayloadRules {
   private async write(event: string, args: readonly unknown[], { key }: EventDeclaration): Promise<void> {
     this.host.pendingWrites += 1;
     try {
-      const content: StoredEvent = { event, class: classNameOf(args[0]), args: writePayload(args, this) };
+      const hadTenant = this.calls.hasTenant(args);
+      const content: StoredEvent = { event, hadTenant, class: classNameOf(args[0]), args: writePayload(args, this) };
       await this.producer.produce(this.handler.topic, content, { key: key && keyOf(key, args) });
     } catch (cause) {
       throw this.failureOf(event, cause);
@@ -138,11 +142,11 @@ export class HandlerTopic implements PayloadRules {
   }
 
   private deliver(content: unknown, context: MessageContext): Promise<void> {
-    const { event, args } = (content ?? {}) as Partial<StoredEvent>;
+    const { event, hadTenant, args } = (content ?? {}) as Partial<StoredEvent>;
     if (!Array.isArray(args))
       throw new Reject('content: must have the array args; emit the event, and do not produce it');
     try {
-      return this.handler.call(readPayload(args, this.classes), { context, event });
+      return this.calls.call(readPayload(args, this.classes), { event, hadTenant }, context);
     } catch (error) {
       if (error instanceof UnknownClass) return this.postponeOrReject(error);
       throw error;

@@ -1,3 +1,5 @@
+import { Inject } from '@nestjs/common';
+import { EventEmitter2 } from '@nestjs/event-emitter';
 import type { Case } from './comparison.js';
 
 export const cases: Case[] = [
@@ -27,5 +29,24 @@ export const cases: Case[] = [
       [true, 7],
       [7, new Date(0)],
     ],
+  },
+  {
+    title: 'a wildcard handler reads emitter.event',
+    application: ({ OnEvent, see }) => {
+      class Audit {
+        constructor(@Inject(EventEmitter2) private readonly emitter: { event: string }) {}
+
+        @OnEvent('order.*')
+        record(id: number): void {
+          see(`${this.emitter.event} ${id}`);
+        }
+      }
+      return {
+        emitterOptions: { wildcard: true },
+        providers: [Audit],
+        publish: ({ emitter }) => [emitter.emit('order.placed', 1), emitter.emit(['order', 'paid'], 2)],
+      };
+    },
+    sees: ['order.placed 1', 'order.paid 2'],
   },
 ];
