@@ -58,6 +58,7 @@ const SETTINGS_FILES: Record<string, { without: RegExp; engine?: string; values?
   '86050e8a': FILES_WITH_QUEUES,
   c11eca9b: FILES_WITH_QUEUES,
   '0ac95589': FILES_WITH_QUEUES,
+  f633f18a: FILES_WITH_QUEUES,
 };
 
 /** Replaces an example that names a file. */

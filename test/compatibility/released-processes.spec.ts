@@ -44,6 +44,6 @@ describe.each(JOB_ROW_RELEASES)("a process of release %s, next to today's code",
 });
 
 // test/queues/released-pairs.spec.ts has the other pairs, and the release before.
-describe("a process of release 0ac95589 and one of today's package on a directory", () => {
-  itSharesADirectory('0ac95589', GATE_PAIRS, run, newDirectory);
+describe.each(['0ac95589', 'f633f18a'])("a process of release %s and one of today's on a directory", (commit) => {
+  itSharesADirectory(commit, GATE_PAIRS, run, newDirectory);
 });

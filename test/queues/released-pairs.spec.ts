@@ -7,8 +7,8 @@ const newDirectory = temporaryDirectories();
 const run = nodeProcesses();
 
 // test/compatibility/released-processes.spec.ts has the pairs that the gate runs.
-describe("a process of release 0ac95589 and one of today's package on a directory", () => {
-  itSharesADirectory('0ac95589', OTHER_PAIRS, run, newDirectory);
+describe.each(['0ac95589', 'f633f18a'])("a process of release %s and one of today's on a directory", (commit) => {
+  itSharesADirectory(commit, OTHER_PAIRS, run, newDirectory);
 });
 
 describe("a process of release c11eca9b and one of today's package on a directory", () => {
