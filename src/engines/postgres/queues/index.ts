@@ -5,10 +5,13 @@ export { readEntries } from '../entries.js';
 export { followsCommit, type Row, type Statement, type Value } from '../pipeline.js';
 export type { PostgresOptions } from '../postgres.options.js';
 export {
+  assertNoneHalfApplied,
   BESIDE_JOBS,
+  clearHalfApplied,
   deniedError,
   grantsOf,
   guestRefusal,
+  hasFunctionOf,
   inspectSchema,
   migrate,
   type Migration,

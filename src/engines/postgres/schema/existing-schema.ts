@@ -2,8 +2,9 @@ import { serverErrorOf, SqlState } from '../../../common/postgres/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../../../core/index.js';
 import type { Database } from '../database.js';
 import type { Row } from '../pipeline.js';
+import { assertNoneHalfApplied } from './half-applied.js';
 import { ENGINE_LAYOUT, schemaCheckOf } from './layout.js';
-import { unusable, VERSION } from './prepare-schema.js';
+import { OPTIONAL, unusable, VERSION } from './prepare-schema.js';
 
 /** What a guest finds in an application's schema. */
 export interface ExistingSchema {
@@ -50,6 +51,7 @@ export async function inspectSchema(database: Database): Promise<ExistingSchema>
   const versions = rows.map(([version]) => Number(version));
   if (Math.max(...versions) > VERSION)
     throw guestRefusal(database, `has a newer version of schema ${schema}; use the application's version of mmmq`);
+  await assertNoneHalfApplied(database, OPTIONAL);
   const denial = mayInsert === 't' ? undefined : `the role ${user} may not write to schema ${schema}`;
   const readOnlyReason = isReadOnly === 'on' ? `the transactions of the role ${user} are read-only` : denial;
   return { versions, hasQueues: hasQueues === 't', readOnlyReason };

@@ -6,6 +6,10 @@ export interface Migration {
   readonly sql: string;
   /** An SQL condition that shows its changes. By default, all tables and functions that it creates must exist. */
   readonly isPresent?: string;
+  /** An SQL condition that shows an earlier state of something that it changes. See `half-applied.ts`. */
+  readonly isUndone?: (schema: string) => string;
+  /** PL/pgSQL that drops what it has created. Absent if those objects can keep data that a restore was to replace. */
+  readonly dropLeftovers?: string;
   /** The table into which it inserts one row of defaults, and the tables whose data is unusable without that row. */
   readonly firstRow?: { readonly table: string; readonly describes: readonly string[] };
 }
@@ -42,9 +46,17 @@ export async function migrate(database: Database, migrations: readonly Migration
   await database.query(text, [], { bytes: MIGRATION_BYTES, lockTimeoutMs: 0 });
 }
 
-function objectsOf(schema: string): string {
+export function oidOf(schema: string): string {
+  return `(SELECT oid FROM pg_namespace WHERE nspname = '${schema}')`;
+}
+
+export function createdNamesOf(sql: string): string[] {
+  return Array.from(sql.matchAll(CREATED_NAME), ([, name]) => name as string);
+}
+
+export function objectsOf(schema: string): string {
   return `(SELECT oid, relname, relnamespace FROM pg_class UNION ALL SELECT oid, proname, pronamespace FROM pg_proc)
-    AS objects (oid, name, namespace) WHERE namespace = (SELECT oid FROM pg_namespace WHERE nspname = '${schema}')`;
+    AS objects (oid, name, namespace) WHERE namespace = ${oidOf(schema)}`;
 }
 
 /**
@@ -52,7 +64,7 @@ function objectsOf(schema: string): string {
  * is then only recorded. A restore that is still loading rows has no primary keys yet, so `ON CONFLICT` fails there.
  */
 function stepOf({ version, sql, isPresent }: Migration, schema: string): string {
-  const names = Array.from(sql.matchAll(CREATED_NAME), ([, name]) => name);
+  const names = createdNamesOf(sql);
   // A migration that only replaces functions can run again.
   const hasObjects =
     names.length === 0 ? 'false' : `'{${names.join()}}' <@ ARRAY(SELECT name FROM ${objectsOf(schema)})`;

@@ -16,6 +16,7 @@ import { NEWEST_HEAD } from './0002-newest-head.sql.js';
 import { EARLY_RELEASE, EARLY_RELEASE_VERSION } from './0006-early-release.sql.js';
 import { UNLOCKED_FLUSH, UNLOCKED_FLUSH_VERSION } from './0008-unlocked-flush.sql.js';
 import { LEASE_SLOTS, LEASE_SLOTS_VERSION } from './0009-lease-slots.sql.js';
+import { clearHalfApplied, lacksColumn } from './half-applied.js';
 import { ENGINE_LAYOUT, schemaCheckOf, TABLES } from './layout.js';
 import { hasVersionTable, migrate, type Migration } from './migrate.js';
 
@@ -32,12 +33,28 @@ const REQUIRED: readonly Migration[] = [
 ];
 const HAS_NEWEST_HEAD = "(SELECT indnatts = 2 FROM pg_index WHERE indrelid = 'heads'::regclass AND indisprimary)";
 const HAS_UNLOCKED_FLUSH = "pg_get_functiondef(to_regproc('await_flush')) LIKE '%SKIP LOCKED%'";
+/** Migration 0008 has changed the function, so it must run again too. */
+const DROP_EARLY_RELEASE = `DROP FUNCTION await_flush;
+  DELETE FROM broker_version WHERE version = ${UNLOCKED_FLUSH_VERSION}`;
+const RELEASED_SLOTS = Array.from({ length: 32 }, (_, index) => `lease_${index + 1}`);
+const DROP_LEASE_SLOTS = `DROP FUNCTION IF EXISTS create_slot, replace_damaged_slots, lease_end, renew_in_slot;
+  DROP SEQUENCE IF EXISTS ${RELEASED_SLOTS.join()}`;
 /** Every node works with and without these. They are recorded as negative versions, so older nodes still start. */
-const OPTIONAL: readonly Migration[] = [
+export const OPTIONAL: readonly Migration[] = [
   { version: -2, sql: NEWEST_HEAD, isPresent: HAS_NEWEST_HEAD },
-  { version: EARLY_RELEASE_VERSION, sql: EARLY_RELEASE },
+  {
+    version: EARLY_RELEASE_VERSION,
+    sql: EARLY_RELEASE,
+    isUndone: lacksColumn('heads', 'is_early'),
+    dropLeftovers: DROP_EARLY_RELEASE,
+  },
   { version: UNLOCKED_FLUSH_VERSION, sql: UNLOCKED_FLUSH, isPresent: HAS_UNLOCKED_FLUSH },
-  { version: LEASE_SLOTS_VERSION, sql: LEASE_SLOTS },
+  {
+    version: LEASE_SLOTS_VERSION,
+    sql: LEASE_SLOTS,
+    isUndone: lacksColumn('nodes', 'slot'),
+    dropLeftovers: DROP_LEASE_SLOTS,
+  },
 ];
 const MIN_SERVER_VERSION = 130_000;
 const UNTRUSTED_CERTIFICATE = /self.signed certificate|unable to (get|verify) .*certificate/;
@@ -112,6 +129,7 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
     throw unusable(database, `has other objects in schema ${schema}; set ${nameOf('schema')} to an unused name`);
   }
   await check.repairSequences((message) => logger.warn(message));
+  await clearHalfApplied(database, logger, OPTIONAL);
   await migrateOptional(database, logger);
   return user as string;
 }

@@ -1,4 +1,5 @@
 import {
+  assertNoneHalfApplied,
   type Database,
   guestRefusal,
   inspectSchema,
@@ -18,6 +19,7 @@ export async function assertHasQueues(database: Database, migrations: readonly M
   const { schema } = database.options;
   const { versions, hasQueues } = await inspectSchema(database);
   await schemaCheckOf(database, JOB_LAYOUT).assertHasTables();
+  await assertNoneHalfApplied(database, migrations);
   if (!hasQueues)
     throw guestRefusal(database, `has no job queues in schema ${schema}; let the application use a queue first`);
   const isCurrent = migrations.every(({ version }) => versions.includes(version));

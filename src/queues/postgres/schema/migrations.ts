@@ -1,5 +1,5 @@
 import type { SchemaLayout } from '../../../common/postgres/index.js';
-import { type Migration, QUEUES } from '../../../engines/postgres/queues/index.js';
+import { hasFunctionOf, type Migration, QUEUES } from '../../../engines/postgres/queues/index.js';
 import { JOB_CONVERSION } from './0004-job-conversion.sql.js';
 import { JOB_READS } from './0004-job-reads.sql.js';
 import { JOB_RULES } from './0004-job-rules.sql.js';
@@ -38,12 +38,19 @@ export const JOB_MIGRATIONS: readonly JobMigration[] = [
   {
     version: -4,
     sql: JOB_TABLES + JOB_READS + JOB_RULES + JOB_STEP + JOB_CONVERSION,
+    isUndone: hasFunctionOf(QUEUES, 'queues_head'),
     firstRow: { table: 'job_store', describes: ['job_queues', 'job_rows', 'job_notes'] },
   },
-  { version: -5, sql: JOB_GROUPS + JOB_QUESTIONS + JOB_SERVER_CHECKS + JOB_EARLY_RELEASE + JOB_INTAKE + JOB_REVISIONS },
+  {
+    version: -5,
+    sql: JOB_GROUPS + JOB_QUESTIONS + JOB_SERVER_CHECKS + JOB_EARLY_RELEASE + JOB_INTAKE + JOB_REVISIONS,
+    isUndone: hasFunctionOf(JOB_READS, 'job_incarnation'),
+  },
   {
     version: SHORT_STEP_VERSION,
     sql: JOB_LISTS + JOB_DIFFERENCES + JOB_KEEP + JOB_APPLY + JOB_CHECKED_WRITE + JOB_SHORT_STEP,
+    isUndone: hasFunctionOf(JOB_RULES, 'job_keep'),
+    dropLeftovers: 'DROP FUNCTION job_short_step',
     withoutIt: 'each job costs the database more CPU time',
   },
   {

@@ -2,6 +2,7 @@ import { serverErrorOf, SqlState } from '../../../common/postgres/index.js';
 import { QUEUES_LOG } from '../../../core/index.js';
 import {
   BESIDE_JOBS,
+  clearHalfApplied,
   type Database,
   deniedError,
   type EngineLogger,
@@ -41,6 +42,7 @@ export async function prepareQueues(
   }
   const user = await prepareSchema(database, logger, true);
   await schemaCheckOf(database, JOB_LAYOUT).assertHasTables();
+  await clearHalfApplied(database, logger, migrations);
   let isCurrent = false;
   let skipped: readonly JobMigration[] = [];
   try {
