@@ -198,7 +198,7 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
     // The store does not read a job's options.
     const [job] = await this.call('getJobs', this.qualifiedName, [jobId]);
     const ofJob = (job?.options as JobsOptions | undefined)?.removeOnFail;
-    const keep = keepRuleOf(ofJob, undefined, this.session.retention.removeOnFail);
+    const keep = keepRuleOf(ofJob, undefined, this.session.keepRule('removeOnFail'));
     return this.call('cancel', this.qualifiedName, jobId, { reason, keep }).catch(
       asBullmqError({ command: 'cancelJob' }),
     );

@@ -1,9 +1,9 @@
 import type { DependenciesOpts, IQueueBackend, JobJson, JobState, JobType } from 'bullmq';
-import type { ChildPage, ChildState, ListName } from '../queues/model/index.js';
+import type { ChildPage, ChildState, ListName, Outcome } from '../queues/model/index.js';
 import { BaseBackend } from './base.backend.js';
 import { jobJsonOf, listNameOf, schedulerFieldsOf } from './conversions.js';
 import { boundsOf, readInPages, wholeOrInParts } from './paged-reads.js';
-import { missingJobReason } from './transaction-context.js';
+import { mayHaveUncommittedJobs, missingJobReason } from './transaction-context.js';
 
 type ResultOf<Method extends 'getDependencies' | 'paginate'> = Awaited<ReturnType<IQueueBackend[Method]>>;
 
@@ -40,11 +40,26 @@ export abstract class ReadingBackend extends BaseBackend {
 
   /** @returns a code of {@link FINISH_STATUS} */
   async isFinished(jobId: string, withValue: boolean = false): Promise<number | [number, string]> {
-    const { state, text } = await this.call('getOutcome', this.qualifiedName, String(jobId));
+    const stored = await this.call('getOutcome', this.qualifiedName, String(jobId));
+    // A job of the open transaction does not exist yet, and the events may be those of an earlier one with its id.
+    const mayBeRemoved = stored.state === undefined && !mayHaveUncommittedJobs(this.session);
+    const { state, text } = (mayBeRemoved ? await this.#outcomeInEvents(String(jobId)) : undefined) ?? stored;
     const { missing, unfinished } = FINISH_STATUS;
     if (state === undefined) return withValue ? [missing, missingJobReason(this.session, this.toKey(jobId))] : missing;
     const status = state === 'completed' || state === 'failed' ? FINISH_STATUS[state] : unfinished;
     return withValue ? [status, text ?? 'null'] : status;
+  }
+
+  /** `removeOnComplete` may remove a job before its caller has begun to wait. */
+  async #outcomeInEvents(id: string): Promise<Outcome | undefined> {
+    try {
+      let step = await this.call('findOutcome', this.qualifiedName, id);
+      while (step.next !== undefined) step = await this.call('findOutcome', this.qualifiedName, id, step.next);
+      return step.outcome;
+    } catch {
+      // A server before 0.7.0 rejects the call. BullMQ would leave any error here unhandled, and never end the wait.
+      return undefined;
+    }
   }
 
   isMaxed(): Promise<boolean> {

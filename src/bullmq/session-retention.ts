@@ -1,8 +1,10 @@
 import type { WorkerOptions } from 'bullmq';
 import { inBackground } from '../common/async/index.js';
 import {
+  clockDoubtMs,
   FINISHED_STATES,
   type KeepRule,
+  quietSinceOf,
   REMOVAL_OPTIONS,
   removesJobs,
   type RetentionRule,
@@ -15,6 +17,7 @@ import { RetentionTimer, type SweepingClient } from './retention-timer.js';
 const RENEW_MS = 60_000;
 /** A worker with its own option spares the jobs that finish within this time. Each renewal extends it. */
 const SPARE_MS = 5 * RENEW_MS;
+const MS_PER_SECOND = 1_000;
 
 export type WorkerRemoval = Pick<WorkerOptions, keyof Retention>;
 
@@ -25,6 +28,8 @@ export class SessionRetention {
   #timer: RetentionTimer | undefined;
   #renewAt = 0;
   #isStored = false;
+  /** Undefined until its queue's finished jobs have shown a worker whether the clock may be ahead since startup. */
+  #history: { readonly quietSince?: number | undefined } | undefined;
 
   /** @param worker the object's options, if it is a worker that takes jobs */
   constructor(
@@ -35,6 +40,7 @@ export class SessionRetention {
   ) {
     const { removeOnComplete, removeOnFail } = settings.retention;
     this.#rules = { completed: ruleOf(removeOnComplete), failed: ruleOf(removeOnFail) };
+    if (worker === undefined || (removeOnComplete.age ?? removeOnFail.age) === undefined) this.#history = {};
   }
 
   start(store: object): void {
@@ -42,6 +48,7 @@ export class SessionRetention {
     const isOnBroker = 'url' in this.settings.location;
     if (Object.values(this.#rules).some(removesJobs) && (!isOnBroker || this.worker !== undefined))
       this.#timer = RetentionTimer.join(this.client, store, this.#rules, isOnBroker ? this.queue : undefined);
+    if (this.#history === undefined) void inBackground(() => this.#readHistory());
     this.#renew();
   }
 
@@ -52,6 +59,22 @@ export class SessionRetention {
   onFinishing(option: keyof Retention): void {
     this.#timer?.expectIn(this.settings.retention[option].age ?? Infinity);
     this.#renew();
+  }
+
+  /** The connection's option for a job that finishes now. It starts no parent, and allows for a clock that is ahead. */
+  keepRule(option: keyof Retention): KeepRule {
+    const given = this.settings.retention[option];
+    const rule = option === 'removeOnFail' && removesJobs(given) ? { ...given, sparesChildren: true } : given;
+    if (rule.age === undefined) return rule;
+    const { age, ...withoutAge } = rule;
+    if (this.#history === undefined) return withoutAge;
+    return { ...rule, age: age + Math.round(clockDoubtMs(age, this.#history.quietSince) / MS_PER_SECOND) };
+  }
+
+  /** An owner from before 0.6.0 rejects the call. The age then applies as it is. */
+  async #readHistory(): Promise<void> {
+    const lists = await this.client.upkeep('listRetained', this.queue).catch(() => []);
+    this.#history = { quietSince: quietSinceOf(lists) };
   }
 
   #renew(): void {

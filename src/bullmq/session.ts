@@ -7,6 +7,7 @@ import type {
   ConnectedClient,
   EventId,
   JobTransactions,
+  KeepRule,
   QueueAccess,
   QueueCall,
   QueueLimits,
@@ -153,8 +154,8 @@ export class Session extends EventEmitter {
     return this.settings.limits;
   }
 
-  get retention(): Retention {
-    return this.settings.retention;
+  keepRule(option: keyof Retention): KeepRule {
+    return this.#retention.keepRule(option);
   }
 
   get currentTransaction(): CurrentTransaction | undefined {

@@ -100,11 +100,15 @@ export function checkChildrenCommitted(session: Session, queue: string, id: stri
   });
 }
 
+export function mayHaveUncommittedJobs(session: Session): boolean {
+  return joinedSessions.has(session) && openTransaction(session.currentTransaction) !== undefined;
+}
+
 /** Why `waitUntilFinished` finds no job. */
 export function missingJobReason(session: Session, key: string): string {
   const ofBullmq = `Missing key for job ${key}. isFinished`;
   if (!joinedSessions.has(session)) return ofBullmq;
-  if (openTransaction(session.currentTransaction) !== undefined)
+  if (mayHaveUncommittedJobs(session))
     return (
       `job ${key} does not exist; a job that was added in the open transaction exists only after the commit, so ` +
       'call waitUntilFinished after the transaction'

@@ -305,7 +305,7 @@ export abstract class WorkingBackend extends ReadingBackend {
 
   #keep(option: keyof Retention, ofJob: Removal | undefined): KeepRule {
     this.session.onFinishing(option);
-    return keepRuleOf(ofJob, this.options[option], this.session.retention[option]);
+    return keepRuleOf(ofJob, this.options[option], this.session.keepRule(option));
   }
 
   #finish(job: MinimalJob, keep: KeepRule, token: string, fetchNext: boolean): Finish {

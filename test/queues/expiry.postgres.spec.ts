@@ -1,19 +1,28 @@
-import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import os from 'node:os';
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { FlowProducer, type JobsOptions, Queue, Worker, type WorkerOptions } from 'bullmq';
 import type { Session } from '../../src/bullmq/session.js';
 import { untilTrue } from '../support/until.js';
 import { CONNECTIONS, everyConnection } from './support/every-connection.js';
 
 const { keep, newStore } = everyConnection();
-afterEach(() => void jest.restoreAllMocks());
 
 const WEEK = 7 * 86_400;
 const RULES = { removeOnComplete: { age: 4 * WEEK }, removeOnFail: { age: WEEK } };
-const realNow = Date.now;
+const [realNow, realUptime] = [Date.now, os.uptime];
 
-/** As after a machine's sleep: the wall clock has moved, and the timers have not. */
+/** Time does not go back between the tests. */
+let weeksBefore = 0;
+beforeEach(() => {
+  weeksBefore += 10;
+  sleepUntilWeek(0);
+});
+afterEach(() => void jest.restoreAllMocks());
+
+/** As after a machine's sleep: the wall clock and the uptime have moved, and the timers have not. */
 function sleepUntilWeek(weeks: number): void {
-  jest.spyOn(Date, 'now').mockImplementation(() => realNow() + weeks * WEEK * 1_000);
+  jest.spyOn(Date, 'now').mockImplementation(() => realNow() + (weeksBefore + weeks) * WEEK * 1_000);
+  jest.spyOn(os, 'uptime').mockImplementation(() => realUptime() + (weeksBefore + weeks) * WEEK);
 }
 
 async function work({ name }: { name: string }): Promise<void> {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { type JobsOptions, Queue, Worker, type WorkerOptions } from 'bullmq';
+import { FlowProducer, type JobsOptions, Queue, QueueEvents, Worker, type WorkerOptions } from 'bullmq';
 import { cancelJob, type CommonConnectionOptions } from '../../src/bullmq/index.js';
 import { untilTrue } from '../support/until.js';
 import { CONNECTIONS, everyConnection } from './support/every-connection.js';
@@ -20,7 +20,14 @@ describe.each(CONNECTIONS)('retention on the connection, with %s', (kind) => {
       if (state === 'completed') await job.moveToCompleted(1, 'token', false);
       else await job.moveToFailed(new Error('no'), 'token', false);
     }
-    return { queue, plain, newWorker, ids, finish };
+    /** @returns the parent */
+    async function failChild(worker: Worker, opts: JobsOptions = {}) {
+      const children = [{ name: 'charge', queueName: 'mail', opts: { jobId: 'charge', ...opts } }];
+      const { job } = await keep(new FlowProducer(connect())).add({ name: 'ship', queueName: 'ship', children });
+      await (await worker.getNextJob('token', { block: false })).moveToFailed(new Error('no'), 'token', false);
+      return job;
+    }
+    return { connect, queue, plain, newWorker, ids, finish, failChild };
   }
 
   it('keeps the newest jobs of each list', async () => {
@@ -51,6 +58,49 @@ describe.each(CONNECTIONS)('retention on the connection, with %s', (kind) => {
     await finish(worker, state, { [option]: false });
     await finish(newWorker({ [option]: { count: 5 } }), state);
     expect(await ids(state)).toBe('2 3');
+  });
+
+  it.each([
+    [true, 'charge'],
+    [1, 'charge b'],
+    [{ age: 0 }, 'charge'],
+  ])("starts no parent with removeOnFail: %j, unlike a job's own option", async (removeOnFail, kept) => {
+    const { newWorker, ids, finish, failChild } = await open({ removeOnFail });
+    const worker = newWorker();
+    const parent = await failChild(worker);
+    for (const jobId of ['a', 'b']) await finish(worker, 'failed', { jobId });
+    expect(await parent.getState()).toBe('waiting-children');
+    await untilTrue(async () => (await ids('failed')) === kept);
+
+    await finish(worker, 'failed', { removeOnFail: 1 });
+    expect(await parent.getState()).toBe('waiting');
+  });
+
+  it('removes a failed child for which its parent does not wait', async () => {
+    const { newWorker, ids, failChild } = await open({ removeOnFail: true });
+    await failChild(newWorker(), { ignoreDependencyOnFailure: true });
+    expect(await ids('failed')).toBe('');
+  });
+
+  it('leaves the outcome of a removed job to waitUntilFinished, while the events have it', async () => {
+    const { connect, queue, newWorker, finish } = await open({ removeOnComplete: true, removeOnFail: true });
+    const worker = newWorker();
+    const jobs = await queue.addBulk(['a', 'b', 'reused'].map((jobId) => ({ name: 'job', data: {}, opts: { jobId } })));
+    await finish(worker, 'completed');
+    await finish(worker, 'failed');
+    await finish(worker, 'completed');
+    const reused = await queue.add('job', {}, { jobId: 'reused' });
+    // These events are too large to be merged, so the search takes several steps.
+    for (let count = 0; count < 35; count += 1) await reused.updateProgress('x'.repeat(5_000));
+    await queue.drain();
+    const events = keep(new QueueEvents('mail', connect()));
+    const outcomes = () =>
+      Promise.all(jobs.map((job) => job.waitUntilFinished(events).catch(({ message }) => message)));
+    const missing = expect.stringContaining('Missing key');
+    expect(await outcomes()).toEqual([1, 'no', missing]);
+
+    await queue.trimEvents(0);
+    expect(await outcomes()).toEqual([missing, missing, missing]);
   });
 
   it('applies to the jobs that it cancels', async () => {

@@ -104,7 +104,7 @@ export class BrokerQueues implements BeforeApplicationShutdown {
 
   /** Applies the rules of retention that workers have stored. @returns the number of jobs, if there are queues */
   async removeExpired(): Promise<number | undefined> {
-    return (await this.hasQueues()) ? this.#run(await newSweep()) : undefined;
+    return (await this.hasQueues()) ? this.#run(await newSweep({ trustsClock: true })) : undefined;
   }
 
   /** Does that until shutdown, for the queues whose workers have gone. */
@@ -170,7 +170,7 @@ export class BrokerQueues implements BeforeApplicationShutdown {
   }
 }
 
-async function newSweep(): Promise<RetentionSweep> {
+async function newSweep(options?: { readonly trustsClock: boolean }): Promise<RetentionSweep> {
   const model = await import('../../queues/model/index.js');
-  return new model.RetentionSweep();
+  return new model.RetentionSweep(options);
 }

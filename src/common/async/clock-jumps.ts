@@ -20,10 +20,16 @@ export function isClockJump(originMs: number, laterOriginMs: number): boolean {
   return Math.abs(laterOriginMs - originMs) >= MIN_JUMP_MS;
 }
 
-/** Remembers when the wall clock jumped forward. A jump counts from the first call after it. */
+interface Jump {
+  readonly atMs: number;
+  /** Negative if the clock was set back. */
+  readonly byMs: number;
+}
+
+/** Remembers when the wall clock jumped. A jump counts from the first call after it. */
 export class ClockJumps {
   #originMs: number;
-  #jumps: { readonly atMs: number; readonly byMs: number }[] = [];
+  #jumps: Jump[] = [];
 
   constructor(private readonly clock: Clock) {
     this.#originMs = originOf(clock);
@@ -31,13 +37,22 @@ export class ClockJumps {
 
   /** The time that the wall clock has skipped in the last `periodMs`. */
   skippedWithin(periodMs: number): number {
+    return this.#within(periodMs).reduce((sum, { byMs }) => sum + Math.max(0, byMs), 0);
+  }
+
+  /** How far the wall clock is ahead of its earliest setting in the last `periodMs`. A correction brings it to 0. */
+  aheadWithin(periodMs: number): number {
+    return this.#within(periodMs).reduce((aheadMs, { byMs }) => Math.max(0, aheadMs + byMs), 0);
+  }
+
+  #within(periodMs: number): readonly Jump[] {
     const originMs = originOf(this.clock);
     const byMs = originMs - this.#originMs;
-    if (byMs > 0 && isClockJump(this.#originMs, originMs))
+    if (isClockJump(this.#originMs, originMs))
       this.#jumps = [...this.#jumps.slice(1 - MAX_JUMPS), { atMs: this.clock.monotonicMs(), byMs }];
     this.#originMs = originMs;
-    if (this.#jumps.length === 0) return 0;
+    if (this.#jumps.length === 0) return this.#jumps;
     const sinceMs = this.clock.monotonicMs() - periodMs;
-    return this.#jumps.reduce((sum, jump) => (jump.atMs > sinceMs ? sum + jump.byMs : sum), 0);
+    return this.#jumps.filter(({ atMs }) => atMs > sinceMs);
   }
 }

@@ -8,6 +8,7 @@ export type {
   QueueAccess,
   QueueCall,
 } from './queue-access.js';
+export { clockDoubtMs, quietSinceOf } from './retention-clock.js';
 export { RetentionSweep } from './retention-sweep.js';
 export {
   ACTIVITY,
@@ -34,6 +35,7 @@ export {
   type DrainTask,
   drainTaskOf,
   eraseQueueEvents,
+  EVENT_GRACE_MS,
   eventBatchesOf,
   type EventId,
   eventsByQueue,
@@ -60,6 +62,7 @@ export {
   type JobView,
   KEYS,
   type ListName,
+  type Outcome,
   localJobs,
   LOG,
   markClosed,

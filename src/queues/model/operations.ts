@@ -86,6 +86,7 @@ export const OPERATIONS = {
   getJobs: [rules.getJobs, READ],
   getState: [rules.getState, READ],
   getOutcome: [rules.getOutcome, READ],
+  findOutcome: [rules.findOutcome, READ],
   getLogs: [rules.getLogs, READ],
   getAttempts: [rules.getAttempts, READ],
   getDeduplicated: [rules.getDeduplicated, READ],

@@ -105,7 +105,12 @@ const taker = shape<Taker>({
   },
 });
 
-const keep = pick<KeepRule>({ count: optional(number), age: optional(number), limit: optional(number) });
+const keep = pick<KeepRule>({
+  count: optional(number),
+  age: optional(number),
+  limit: optional(number),
+  sparesChildren: optional(flag),
+});
 const finish = shape<Finish>({
   id: text,
   token,
@@ -273,6 +278,7 @@ export const ARGUMENT_CHECKS: { readonly [Name in OperationName]?: ChecksOf<Argu
   getJobs: [listOf(text, MAX_JOB_IDS)],
   getState: [text],
   getOutcome: [text],
+  findOutcome: [text, optional(eventId)],
   getLogs: [text, ...range],
   getAttempts: [text],
   getDeduplicated: [text],

@@ -5,6 +5,7 @@ import {
   type ChangeSet,
   DETAIL_TEXTS,
   eraseQueueEvents,
+  EVENT_GRACE_MS,
   JobRow,
   type Transaction,
 } from '../model/index.js';
@@ -20,7 +21,7 @@ const ERASURE_TIMING = {
   /** A log that has changed is erased this long after its last erasure. */
   periodMs: 12 * HOUR_MS,
   /** `QueueEvents` gets this long to read the events of a removed job. */
-  eventGraceMs: 6 * HOUR_MS,
+  eventGraceMs: EVENT_GRACE_MS,
   checkMs: 60_000,
   /** Other processes wait for a store that closes, so it gives an erasure only this long. */
   closeMs: 5_000,

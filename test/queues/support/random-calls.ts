@@ -63,7 +63,17 @@ export class RandomCalls {
     concurrency: this.dice.pick([undefined, 1, 2]),
     rate: this.#maybe(2, () => ({ max: this.dice.pick([1, 2]), duration: this.dice.pick([30, 80, 2_000]) })),
   });
-  #keep = () => this.dice.pick([{}, {}, { count: 0 }, { count: 2 }, { age: 1 }, { age: 1, count: 3, limit: 2 }]);
+  #keep = () =>
+    this.dice.pick([
+      {},
+      {},
+      { count: 0 },
+      { count: 2 },
+      { age: 1 },
+      { age: 1, count: 3, limit: 2 },
+      { count: 0, sparesChildren: true },
+      { age: 1, count: 1, sparesChildren: true },
+    ]);
   #failure = () => ({ failedReason: this.#text(), stacktrace: this.#maybe(2, () => `[${this.#json()}]`) });
   #iteration = () => ({ options: {}, priority: this.dice.pick([0, 0, 2]), isLifo: false, group: this.#group() });
   #template = () => ({ schedule: { name: 's', every: this.dice.pick([100, 5_000]) }, data: this.#json(), options: {} });
@@ -239,6 +249,7 @@ export class RandomCalls {
     getJobs: [2, () => [[this.#id(), this.#id()]]],
     getState: [1, () => [this.#id()]],
     getOutcome: [1, () => [this.#id()]],
+    findOutcome: [1, () => [this.#id()]],
     getLogs: [2, () => [this.#id(), ...this.#range()]],
     getAttempts: [2, () => [this.#id()]],
     getDeduplicated: [1, () => [this.#key()]],
@@ -269,6 +280,11 @@ async function toEnd(caller: Caller, call: RandomCall) {
     const parts = [result];
     while (!parts.at(-1)['isDone']) parts.push(await caller(...call, undefined, parts.at(-1)['last']));
     return parts.flatMap((part) => part['jobs'].map(([id]) => id));
+  }
+  if (name === 'findOutcome') {
+    let step = result;
+    while (step['next']) step = await caller(...call, step['next']);
+    return step['outcome'];
   }
   if (name !== 'searchJobs' && name !== 'selectJobs') return result;
   const steps = [result];

@@ -8,6 +8,8 @@ import {
 } from '../state/index.js';
 import { decodeBatch, encodeBatch, EVENTS } from './events.js';
 
+/** An automatic erasure spares the events of the last six hours. */
+export const EVENT_GRACE_MS: number = 6 * 3_600_000;
 const STEP_MAX_BATCHES = 200;
 const STEP_MAX_BYTES = 1024 * 1024;
 /** Where an event of {@link CONTENT} has the value of its field. */
@@ -20,6 +22,12 @@ const CONTENT: ReadonlyMap<unknown, readonly [field: string, erased: string]> = 
   ['failed', ['failedReason', 'erased']],
   ['cancelling', ['reason', 'erased']],
 ]);
+
+/** Whether an automatic erasure may have replaced the event's content. */
+export function mayBeErased(record: EventRecord, now: number): boolean {
+  const [ms, , , name] = record;
+  return now - ms >= EVENT_GRACE_MS && record[CONTENT_INDEX] === CONTENT.get(name)?.[1];
+}
 
 interface EventBatch {
   readonly note: MetadataRow<number>;

@@ -13,7 +13,7 @@ import {
 import { endDeduplication, type NewJob } from './adding.js';
 import { recordAttempt } from './attempts.js';
 import { keyNote } from './deduplication-keys.js';
-import { hasChildren, onChildCompleted, onChildFailed } from './flows.js';
+import { hasChildren, onChildCompleted, onChildFailed, waitingParentOf } from './flows.js';
 import { countFinished, type Finished } from './metrics.js';
 import { delay, emitWaiting, enqueue, eventNameOf, place, wait } from './placement.js';
 import { windowRestMs } from './queue-settings.js';
@@ -239,7 +239,8 @@ function retire(
   state: Finished,
   { keep, finishedOn }: Pick<Finish, 'keep' | 'finishedOn'>,
 ): void {
-  if (keep.count === 0) discard(tx, queue, job);
+  const isSpared = (): boolean => keep.sparesChildren === true && waitingParentOf(tx, { queue, job }) !== undefined;
+  if (keep.count === 0 && !isSpared()) discard(tx, queue, job);
   else {
     place(tx, queue, job, state, finishedOn);
     // `finishedOn` is from the worker's clock, which may differ from the store's. Ages count from the earlier of the

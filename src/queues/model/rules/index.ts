@@ -14,7 +14,7 @@ export {
   updateProgress,
 } from './editing.js';
 export { ALL_QUEUES, eraseRemoved } from './erasing.js';
-export { eraseQueueEvents } from './event-erasure.js';
+export { eraseQueueEvents, EVENT_GRACE_MS } from './event-erasure.js';
 export {
   eventBatchesOf,
   type EventId,
@@ -101,7 +101,17 @@ export {
   setMeta,
   setRateLimit,
 } from './queue-settings.js';
-export { count, countByPriority, getJobs, getLogs, getOutcome, getState, listIds, type ListName } from './reading.js';
+export {
+  count,
+  countByPriority,
+  getJobs,
+  getLogs,
+  getOutcome,
+  getState,
+  listIds,
+  type ListName,
+  type Outcome,
+} from './reading.js';
 export { type Refusal, RefusedError } from './refused.error.js';
 export {
   clearLogs,
@@ -114,7 +124,9 @@ export {
   remove,
   removePendingChildren,
 } from './removal.js';
+export { findOutcome } from './removed-outcome.js';
 export {
+  type ExpiredStep,
   FINISHED_STATES,
   listRetained,
   MAX_EXPIRED_JOBS,

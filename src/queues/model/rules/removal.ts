@@ -23,6 +23,8 @@ export const LOG = 'log';
 const JOB_TABLES = [LOG, ATTEMPTS, ...CHILD_STATES];
 
 const DEFAULT_MAX_AGED = 1_000;
+/** The most children whose parents one finish looks up. The sweep removes the jobs after those. */
+const MAX_CHECKED_CHILDREN = 100;
 /**
  * So few of a job's notes are deleted immediately, even if the step's budget is spent. Storing a task to delete them
  * later would cost as much.
@@ -36,7 +38,13 @@ const DRAINED_JOBS = 1_000;
  * may only be added. Rows with a `seq` above `maxSeq` were placed after the removal began, and are spared.
  */
 type NotesTask = { kind: 'notes'; owner: string; tables: readonly string[]; maxSeq: number };
-type OldestTask = { kind: 'oldest'; state: Finished; keptCount: number; maxScore?: number };
+type OldestTask = {
+  kind: 'oldest';
+  state: Finished;
+  keptCount: number;
+  maxScore?: number;
+  sparesChildren?: boolean | undefined;
+};
 type TreeTask = { kind: 'tree'; id: string; timestamp: number; isPendingOnly: boolean; path: Path };
 export type DrainTask = {
   kind: 'drain';
@@ -142,28 +150,35 @@ export function purgeableOf(tx: Transaction, jobs: readonly Job[]): readonly Job
 
 /** Removes the oldest finished jobs that the rule does not keep. */
 export function applyKeepRule(tx: Transaction, queue: QueueState, state: Finished, keep: KeepRule, now: number): void {
-  const { age, count = -1, limit = DEFAULT_MAX_AGED } = keep;
+  const { age, count = -1, limit = DEFAULT_MAX_AGED, sparesChildren } = keep;
   if (age === undefined && !(count > 0)) return;
   if (tx.database?.applyKeepRule(queue, state, { age, count, limit }, now) === true) return;
   const maxCount = tx.database === undefined && tx.fullState.index === undefined ? Infinity : DEFAULT_MAX_AGED;
   const { size } = queue.lists[state];
   const maxScore = now - (age ?? Infinity) * 1000;
+  const task = { kind: 'oldest', state, ...(sparesChildren === true && { sparesChildren }) } as const;
   if (maxScore > -Infinity) {
     const keptCount = Math.max(0, size - Math.min(limit, maxCount));
-    perform(tx, queue, { kind: 'oldest', state, keptCount, maxScore: Math.min(maxScore, Number.MAX_VALUE) });
+    perform(tx, queue, { ...task, keptCount, maxScore: Math.min(maxScore, Number.MAX_VALUE) });
   }
-  if (count > 0) perform(tx, queue, { kind: 'oldest', state, keptCount: Math.max(count, size - maxCount) });
+  if (count > 0) perform(tx, queue, { ...task, keptCount: Math.max(count, size - maxCount) });
 }
 
 function discardOldest(tx: Transaction, queue: QueueState, task: OldestTask): Task | undefined {
   const list = queue.lists[task.state];
   const pageRows = tx.database === undefined ? PAGE_ROWS : Infinity;
+  let checked = 0;
+  let spared = 0;
   let jobs;
   do {
-    jobs = list.upTo(task.maxScore ?? Infinity, Math.min(pageRows, list.size - task.keptCount));
+    jobs = list.upTo(task.maxScore ?? Infinity, Math.min(spared + pageRows, list.size - task.keptCount)).slice(spared);
     for (const job of jobs) {
       if (tx.isSpent) return task;
-      discard(tx, queue, job);
+      const mustCheck = task.sparesChildren === true && job.details?.parent !== undefined;
+      if (mustCheck) checked += 1;
+      if (checked > MAX_CHECKED_CHILDREN) return undefined;
+      if (mustCheck && waitingParentOf(tx, { queue, job }) !== undefined) spared += 1;
+      else discard(tx, queue, job);
     }
   } while (jobs.length === pageRows);
   return undefined;

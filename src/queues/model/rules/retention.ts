@@ -1,3 +1,4 @@
+import { GAP_GRACE_MS } from '../../../common/async/index.js';
 import type { Job, Position, QueueState, Transaction } from '../state/index.js';
 import { ALL_QUEUES } from './erasing.js';
 import { find, stateOfChild } from './flows.js';
@@ -37,6 +38,8 @@ export interface RetainedList {
   readonly hasExpired: boolean;
   /** The time until the next job reaches the age. */
   readonly nextInMs: number | undefined;
+  /** If the rule has an age: when the queue's last job finished, apart from those of the last hour. Since 0.7.0. */
+  readonly quietSince?: number | undefined;
 }
 
 export type ExpiredJob = readonly [id: string, seq: number];
@@ -46,6 +49,11 @@ export interface ExpiredStep {
   /** The last job that was looked at. Undefined if none was left. */
   readonly last: Position | undefined;
   readonly isDone: boolean;
+  /**
+   * The rule's age, and when the jobs finished that only this age removes. Those are the last of `jobs`. The caller
+   * checks them against its own clock. Since 0.7.0.
+   */
+  readonly aged?: { readonly age: number; readonly finishedOn: readonly number[] } | undefined;
 }
 
 export function removesJobs({ count, age }: RetentionRule): boolean {
@@ -87,17 +95,26 @@ function endOf(score: number): Position {
   return { score, seq: Infinity };
 }
 
+function exceedsCount(list: QueueState['lists'][Finished], count: number = Infinity): (job: Job) => boolean {
+  const [newestExtra] = count < Infinity && list.size > count ? list.range(count, count, false) : [];
+  return ({ score, seq }) => newestExtra !== undefined && (score - newestExtra.score || seq - newestExtra.seq) <= 0;
+}
+
+/** Jobs of the last grace period do not count. A restart therefore neither ends it nor extends it for ever. */
+function lastFinishBeforeGrace(tx: Transaction, { lists }: QueueState): number | undefined {
+  const last = FINISHED_STATES.flatMap((state) => lists[state].before(endOf(tx.now - GAP_GRACE_MS), 1));
+  return last.length === 0 ? undefined : Math.max(...last.map(({ score }) => score));
+}
+
 /** The next jobs that exceed the rule's age or count. */
 function beyondRule(
   tx: Transaction,
   list: QueueState['lists'][Finished],
-  { count = Infinity, age = Infinity, sparedUntil = 0 }: RetentionRule,
+  { count, age = Infinity, sparedUntil = 0 }: RetentionRule,
   after: Position | undefined,
   maxCount: number,
 ): Job[] {
-  const [newestExtra] = count < Infinity && list.size > count ? list.range(count, count, false) : [];
-  const isExtra = ({ score, seq }: Job): boolean =>
-    newestExtra !== undefined && (score - newestExtra.score || seq - newestExtra.seq) <= 0;
+  const isExtra = exceedsCount(list, count);
   const start = after !== undefined && after.score > sparedUntil ? after : endOf(sparedUntil);
   return list.after(start, maxCount).filter((job) => job.score <= tx.now - age * MS_PER_SECOND || isExtra(job));
 }
@@ -113,7 +130,8 @@ export function listRetained(tx: Transaction, given: QueueState, ofCaller?: Rete
       const hasExpired = beyondRule(tx, list, rule, undefined, 1).length > 0;
       const expiredUntil = tx.now - (rule.age ?? 0) * MS_PER_SECOND;
       const [next] = rule.age === undefined ? [] : list.after(endOf(expiredUntil), 1);
-      found.push({ queue: queue.name, state, hasExpired, nextInMs: next && next.score - expiredUntil });
+      const quietSince = rule.age === undefined ? undefined : lastFinishBeforeGrace(tx, queue);
+      found.push({ queue: queue.name, state, hasExpired, nextInMs: next && next.score - expiredUntil, quietSince });
     }
   return found;
 }
@@ -138,7 +156,9 @@ export function selectExpired(
   ofCaller?: RetentionRules,
   after?: Position,
 ): Promise<ExpiredStep> {
-  const page = beyondRule(tx, queue.lists[state], ruleOf(queue, state, ofCaller), after, MAX_EXPIRED_JOBS);
+  const rule = ruleOf(queue, state, ofCaller);
+  const isExtra = exceedsCount(queue.lists[state], rule.count);
+  const page = beyondRule(tx, queue.lists[state], rule, after, MAX_EXPIRED_JOBS);
   let last: Position | undefined;
   let bytes = 0;
   const candidates: Job[] = [];
@@ -148,10 +168,15 @@ export function selectExpired(
     for (const text of job.storedTexts()) bytes += text.bytes;
     if (bytes >= STEP_BYTES) break;
   }
-  const select = async (job: Job): Promise<ExpiredJob[]> =>
-    withViewOrStandIn(tx, job, (view): ExpiredJob[] => (mayHaveOwnOption(view, state) ? [] : [[job.key, job.seq]]));
+  const select = async (job: Job): Promise<Job[]> =>
+    withViewOrStandIn(tx, job, (view): Job[] => (mayHaveOwnOption(view, state) ? [] : [job]));
   const isDone = page.length < MAX_EXPIRED_JOBS && bytes < STEP_BYTES;
-  return Promise.all(candidates.map(select)).then((selected) => ({ jobs: selected.flat(), last, isDone }));
+  return Promise.all(candidates.map(select)).then((selected) => {
+    const jobs = selected.flat();
+    const finishedOn = jobs.filter((job) => !isExtra(job)).map(({ score }) => score);
+    const aged = rule.age === undefined ? undefined : { age: rule.age, finishedOn };
+    return { jobs: jobs.map(({ key, seq }): ExpiredJob => [key, seq]), last, isDone, aged };
+  });
 }
 
 /** A job that has been retried or replaced since its selection has another `seq`. @returns how many were removed */

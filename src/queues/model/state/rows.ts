@@ -75,6 +75,8 @@ export interface KeepRule {
   readonly age?: number | undefined;
   /** The most jobs that one finish removes for their age. */
   readonly limit?: number | undefined;
+  /** Keeps a failed child whose parent waits for it. A server before 0.7.0 ignores this. */
+  readonly sparesChildren?: boolean | undefined;
 }
 
 export interface Cancellation {
