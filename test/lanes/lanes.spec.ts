@@ -1,16 +1,13 @@
 import { execFile } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
-import { slashed } from '../support/posix.js';
-import { temporaryDirectories } from '../support/temporary-directory.js';
 import { readDurations, withResults } from './durations.mjs';
 import { LANES } from './lanes.mjs';
 import { OUTSIDE_GATE } from './outside-gate.mjs';
 import { evidenceOutcome, jestOutcomes, laneOutcome, NOT_RUN, summaryOf } from './results.mjs';
-import { changedPaths, isInPart, lanesFor, runsSpec, select, specsIn } from './selection.mjs';
+import { isInPart, runsSpec, select, specsIn } from './selection.mjs';
 
 const ROOT = join(import.meta.dirname, '../..');
 const NAMES = Object.keys(LANES);
@@ -31,17 +28,6 @@ async function specsByLane(): Promise<string[][]> {
     .map((line) => JSON.parse(line) as string[]);
 }
 
-/** The files that the given ones import, directly or through other test code. */
-function importsOf(files: readonly string[]): string[] {
-  const found = new Set(files);
-  for (const file of found) {
-    if (!file.startsWith('test/') || !existsSync(join(ROOT, file))) continue;
-    for (const [, path = ''] of readFileSync(join(ROOT, file), 'utf8').matchAll(/ from '(\.[^']*)';/g))
-      found.add(slashed(join(dirname(file), path)).replace(/\.js$/, '.ts'));
-  }
-  return [...found].filter((file) => !file.endsWith('.spec.ts'));
-}
-
 describe('the test lanes', () => {
   it('run every spec of the repository exactly once', async () => {
     const byLane = await specsByLane();
@@ -58,7 +44,7 @@ describe('the test lanes', () => {
 
   it('each have an npm script', async () => {
     const { scripts } = JSON.parse(await readFile(join(ROOT, 'package.json'), 'utf8'));
-    for (const name of [...NAMES, 'gate', 'rest', 'changed', 'all'])
+    for (const name of [...NAMES, 'gate', 'rest', 'all'])
       expect(scripts[name === 'quick' ? 'test' : `test:${name}`]).toBe(`node test/lanes/run.mjs ${name}`);
   });
 });
@@ -100,60 +86,8 @@ describe('the gate', () => {
     [['gate', 'kafak'], 'unknown lane "kafak"'],
     [['gate', 'platforms'], 'the whole platforms lane is outside the gate'],
     [['rest', 'quick'], 'the whole quick lane is inside the gate'],
-    [['changed'], 'name the commit to compare with'],
-    [['changed', 'no-such-branch'], 'cannot compare with "no-such-branch"'],
   ])('rejects the command line %j', (words, message) => {
     expect(() => select(words, ROOT)).toThrow(message);
-  });
-});
-
-describe('the lanes for a change', () => {
-  const newDirectory = temporaryDirectories();
-
-  it.each([
-    [[], ['quick']],
-    [['docs/internals/delays.md'], ['quick']],
-    [['src/console/main.tsx'], ['quick', 'console', 'package']],
-    [
-      ['src/console/main.tsx', 'src/engines/postgres/lease.ts'],
-      ['quick', 'console', 'postgres', 'package'],
-    ],
-    [['src/core/topic.spec.ts'], ['quick']],
-    [['test/e2e/delivery.spec.ts'], ['quick', 'e2e', 'postgres', 'kafka']],
-    [['src/core/topic.ts'], NAMES],
-    [['src/a-new-folder/index.ts'], NAMES],
-    [['package.json'], NAMES],
-  ])('to %j are %j', (paths, lanes) => {
-    expect(lanesFor(paths)).toEqual(lanes);
-  });
-
-  it.each(NAMES)('include the %s lane if its specs import a changed file', (name) => {
-    const imported = importsOf(SPECS.filter((spec) => runsSpec(LANES[name], spec)));
-    expect(imported).not.toHaveLength(0);
-    expect(imported.filter((file) => !lanesFor([file]).includes(name))).toEqual([]);
-    expect(LANES[name].covers.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
-  });
-
-  it('count committed, moved, edited and new files, but not later commits of the base', async () => {
-    const root = await newDirectory();
-    const identity = ['-c', 'user.name=test', '-c', 'user.email=test@example.com', '-c', 'commit.gpgsign=false'];
-    const git = (...words: string[]) => promisify(execFile)('git', [...identity, ...words], { cwd: root });
-    const commit = async (...files: string[]) => {
-      for (const file of files) await writeFile(join(root, file), file);
-      await git('add', '.');
-      await git('commit', '-m', 'files');
-    };
-    await git('init', '-b', 'base');
-    await commit('moved', 'edited', 'untouched');
-    await git('branch', 'work');
-    await commit('later');
-    await git('checkout', 'work');
-    await mkdir(join(root, 'folder'));
-    await git('mv', 'moved', 'folder');
-    await commit('committed');
-    await writeFile(join(root, 'edited'), 'other');
-    await writeFile(join(root, 'new é'), '');
-    expect(changedPaths('base', root)).toEqual(['committed', 'edited', 'folder/moved', 'moved', 'new é']);
   });
 });
 

@@ -14,7 +14,6 @@ export const USAGE = `usage: node test/lanes/run.mjs <selection> [arguments for 
   <lane>[,<lane>]         whole lanes: ${NAMES.join(', ')}
   gate [<lane>[,<lane>]]  the gate, or its part of these lanes
   rest [<lane>[,<lane>]]  the specs outside the gate, or those of these lanes
-  changed <base>          the whole lanes that cover the changes since a commit
   all                     every test`;
 
 /** Whether a path is the given file, is in the given folder, or has the suffix of a glob such as `test/…/*.x.ts`. */
@@ -47,35 +46,6 @@ export function isInPart(part, lane, spec) {
   if (part === 'whole') return true;
   const isOutside = (OUTSIDE_GATE[lane] ?? []).some(({ specs }) => specs.includes(spec));
   return isOutside === (part === 'rest');
-}
-
-function lanesOf(path) {
-  if (path.endsWith('.spec.ts')) return NAMES.filter((name) => runsSpec(LANES[name], path));
-  const covering = NAMES.filter((name) => LANES[name].covers.some((pattern) => matches(path, pattern)));
-  return covering.length > 0 ? covering : NAMES;
-}
-
-/** The lanes that check changes to these paths. The quick lane has the unit specs of every folder. */
-export function lanesFor(paths) {
-  const selected = new Set(['quick', ...paths.flatMap(lanesOf)]);
-  return NAMES.filter((name) => selected.has(name));
-}
-
-/** The paths that differ from the commit's common ancestor with HEAD: committed, uncommitted or untracked. */
-export function changedPaths(base, root) {
-  const git = (...words) => execFileSync('git', words, { cwd: root, encoding: 'utf8', stdio: 'pipe' });
-  let ancestor;
-  try {
-    ancestor = git('merge-base', '--end-of-options', base, 'HEAD').trim();
-  } catch (error) {
-    throw new Error(`cannot compare with "${base}": ${error.stderr?.trim() || 'it shares no history with HEAD'}`, {
-      cause: error,
-    });
-  }
-  // Without rename detection, a moved file counts for both of its folders.
-  const changed = git('diff', '--name-only', '--no-renames', '-z', ancestor);
-  const untracked = git('ls-files', '--others', '--exclude-standard', '-z');
-  return `${changed}${untracked}`.split('\0').filter((path) => path !== '');
 }
 
 /** The variables of test/support/sweep-budget.ts. Only the gate limits the sweeps, and seeds them from the commit. */
@@ -122,9 +92,6 @@ export function select([selection = '', ...words], root) {
       const lanes = lanesWithPart(selection, operand, root);
       return { lanes, part: selection, jestArguments: options, isEveryTest: false };
     }
-    case 'changed':
-      if (operand === undefined) throw new Error('name the commit to compare with: npm run test:changed -- <base>');
-      return whole(lanesFor(changedPaths(operand, root)), options);
     default:
       return whole(selection === 'all' ? NAMES : namesIn(selection), words);
   }
