@@ -19,7 +19,7 @@ jobs:
   gate:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
@@ -52,7 +52,11 @@ jobs:
   all:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v7
         with: { fetch-depth: 0, persist-credentials: false }
@@ -66,7 +70,30 @@ jobs:
           echo "$RUNNER_TEMP/tools/bin" >>"$GITHUB_PATH"
       - run: npm ci
       # Some specs mount file systems or build an image, which needs root.
-      - run: sudo --preserve-env env "PATH=$PATH" HOME=/root npm run test:all
+      - run: sudo --preserve-env env "PATH=$PATH" HOME=/root npm run test:all -- --shard=${{ matrix.shard }}/4
+      - uses: actions/upload-artifact@v4
+        with:
+          name: shard-${{ matrix.shard }}
+          path: reports/all/${{ github.sha }}/*.jsonl
+
+  # Every spec has a result, so this run only checks the evidence tags.
+  evidence:
+    needs: all
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+        with: { fetch-depth: 0, persist-credentials: false }
+      - uses: ./.github/actions/tools
+        with: { node: 24 }
+      - uses: actions/download-artifact@v4
+        with: { path: reports/shards }
+      - name: Join the results of the shards
+        run: |
+          mkdir -p "reports/all/$GITHUB_SHA"
+          for file in reports/shards/*/*.jsonl; do cat "$file" >>"reports/all/$GITHUB_SHA/${file##*/}"; done
+      - run: npm ci
+      - run: npm run test:all
 
   audit:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

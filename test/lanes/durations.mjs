@@ -1,6 +1,10 @@
-// durations.json has the seconds of each long spec. They only decide which specs start first.
+/*
+ * durations.json has the cost of specs by lane, as [elapsed seconds, CPU seconds]. The elapsed time decides which specs
+ * start first. The CPU time depends less on a spec's neighbours, so it decides what may stay outside the gate.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { isInPart } from './selection.mjs';
 
 export const DURATIONS_FILE = join(import.meta.dirname, 'durations.json');
 
@@ -11,11 +15,12 @@ export function readDurations() {
   return JSON.parse(readFileSync(DURATIONS_FILE, 'utf8'));
 }
 
-/** The durations after a run. Only passing specs count, each with its slowest engine. */
-export function withResults(durations, results) {
-  const measured = {};
-  for (const { spec, status, seconds } of results)
-    if (status === 'passed') measured[spec] = Math.max(measured[spec] ?? 0, Math.round(seconds));
-  const long = Object.entries({ ...durations, ...measured }).filter(([, seconds]) => seconds >= LONG_SECONDS);
-  return Object.fromEntries(long.toSorted(([a], [b]) => (a < b ? -1 : 1)));
+/** The durations of a lane after a run. Only passing specs count, each with its slowest engine. */
+export function withResults(lane, durations, results) {
+  const passed = results.filter(({ status }) => status === 'passed').toSorted((a, b) => a.seconds - b.seconds);
+  const measured = passed.map(({ spec, seconds, cpuSeconds }) => [spec, [seconds, cpuSeconds].map(Math.round)]);
+  const kept = Object.entries({ ...durations, ...Object.fromEntries(measured) }).filter(
+    ([spec, [seconds]]) => seconds >= LONG_SECONDS || isInPart('rest', lane, spec),
+  );
+  return Object.fromEntries(kept.toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }

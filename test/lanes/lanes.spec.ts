@@ -82,6 +82,11 @@ describe('the gate', () => {
     expect(commands.map((words) => select(words, ROOT).isEveryTest)).toEqual([true, true, false, false, false]);
   });
 
+  it('keeps earlier results only in the full tier and its shards', () => {
+    const commands = [['all'], ['all', '--shard=1/4'], ['all', '-t', 'a test'], ['quick'], ['gate']];
+    expect(commands.filter((words) => select(words, ROOT).canContinue)).toEqual(commands.slice(0, 2));
+  });
+
   it.each([
     [['gate', 'kafak'], 'unknown lane "kafak"'],
     [['gate', 'platforms'], 'the whole platforms lane is outside the gate'],
@@ -93,18 +98,22 @@ describe('the gate', () => {
 
 describe('the recorded durations', () => {
   it('name only existing specs', () => {
-    expect(Object.keys(readDurations()).filter((spec) => !SPECS.includes(spec))).toEqual([]);
+    expect(
+      Object.values(readDurations())
+        .flatMap(Object.keys)
+        .filter((spec) => !SPECS.includes(spec)),
+    ).toEqual([]);
   });
 
   it('take the longest passing run of a spec, and drop one that has become short', () => {
     const results = [
-      { spec: 'repeated', status: 'passed', seconds: 30.4 },
-      { spec: 'repeated', status: 'passed', seconds: 12 },
+      { spec: 'repeated', status: 'passed', seconds: 30.4, cpuSeconds: 7.6 },
+      { spec: 'repeated', status: 'passed', seconds: 12, cpuSeconds: 3 },
       { spec: 'failed', status: 'failed', seconds: 180 },
       { spec: 'faster', status: 'passed', seconds: 2 },
     ];
-    const before = { repeated: 90, failed: 20, faster: 40, other: 50 };
-    expect(withResults(before, results)).toEqual({ repeated: 30, failed: 20, other: 50 });
+    const before = { repeated: [90, 1], failed: [20, 2], faster: [40, 3], other: [50, 4] };
+    expect(withResults('e2e', before, results)).toEqual({ repeated: [30, 8], failed: [20, 2], other: [50, 4] });
   });
 });
 

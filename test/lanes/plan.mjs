@@ -6,7 +6,7 @@ export const PLAN_VARIABLE = 'MMMQ_TEST_PLAN';
 
 /**
  * @returns `runtimes`: by lane, the Node, its flags and the variables. `part`: see selection.mjs. `extraWorkers`: see
- * queue.mjs.
+ * queue.mjs. `folder`: see reports.mjs.
  */
 export function readPlan() {
   return JSON.parse(process.env[PLAN_VARIABLE]);
@@ -16,3 +16,6 @@ export function readPlan() {
 export const laneOf = (test) => test.context.config.displayName.name;
 
 export const specOf = (test) => relative(ROOT, test.path).replaceAll('\\', '/');
+
+/** A lane can run a spec twice. Only the project that repeats it on an engine has a setup file. */
+export const isOnEngine = (test) => test.context.config.setupFilesAfterEnv.length > 0;

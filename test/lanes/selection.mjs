@@ -14,7 +14,7 @@ export const USAGE = `usage: node test/lanes/run.mjs <selection> [arguments for 
   <lane>[,<lane>]         whole lanes: ${NAMES.join(', ')}
   gate [<lane>[,<lane>]]  the gate, or its part of these lanes
   rest [<lane>[,<lane>]]  the specs outside the gate, or those of these lanes
-  all                     every test`;
+  all [--shard=<n>/<of>]  every test that has no result for this commit yet`;
 
 /** Whether a path is the given file, is in the given folder, or has the suffix of a glob such as `test/…/*.x.ts`. */
 function matches(path, pattern) {
@@ -76,13 +76,16 @@ function lanesWithPart(part, list, root) {
 
 /**
  * Reads the command line.
- * @returns the lanes, the part of them to run, the arguments for Jest, and whether that is every test
+ * @returns the lanes, the part of them to run, the arguments for Jest, whether that is every test, and whether the
+ *   run may keep the results of an earlier one
  * @throws {Error} if the selection is invalid
  */
 export function select([selection = '', ...words], root) {
   const whole = (lanes, jestArguments) => {
     const isEveryTest = jestArguments.length === 0 && NAMES.every((name) => lanes.includes(name));
-    return { lanes, part: 'whole', jestArguments, isEveryTest };
+    // Another argument could leave out some tests of a spec.
+    const canContinue = selection === 'all' && jestArguments.every((word) => word.startsWith('--shard='));
+    return { lanes, part: 'whole', jestArguments, isEveryTest, canContinue };
   };
   const operand = words[0]?.startsWith('-') ? undefined : words[0];
   const options = operand === undefined ? words : words.slice(1);
