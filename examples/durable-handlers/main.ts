@@ -12,7 +12,7 @@ import { OrdersController } from './orders.controller.js';
     CqrsModule.forRoot(),
     EventEmitterModule.forRoot(),
     // The one new import. STORE is a directory, or a URL of PostgreSQL.
-    MmmqModule.forRoot({ store: process.env['STORE'] ?? './durable-handlers-data' }),
+    MmmqModule.forRoot({ defaults: '0.7', store: process.env['STORE'] ?? './durable-handlers-data' }),
   ],
   controllers: [OrdersController],
   providers: [Mailer, Ledger, Reports],

@@ -13,7 +13,11 @@ import { ReportsProcessor } from './reports.processor.js';
 @Module({
   imports: [
     // This was BullModule.forRoot({ connection: { host, port } }).
-    MmmqModule.forRoot({ store: './job-queue-data', jobs: { removeOnComplete: 1_000, removeOnFail: 1_000 } }),
+    MmmqModule.forRoot({
+      store: './job-queue-data',
+      defaults: '0.7',
+      jobs: { removeOnComplete: 1_000, removeOnFail: 1_000 },
+    }),
     BullModule.registerQueue({ name: 'reports' }),
   ],
   controllers: [ReportsController],

@@ -30,6 +30,7 @@ function currentTransaction() {
     ClsModule.forRoot({ plugins: [new ClsPluginTransactional({ adapter })] }),
     MmmqModule.forRoot({
       store: url,
+      defaults: '0.7',
       events: { retention: { policies: [{ patterns: ['**', 'dlq.**'], maxAgeMs: 7 * 86_400_000 }] } },
       jobs: { removeOnComplete: 1000, removeOnFail: 1000 },
       currentTransaction,

@@ -25,6 +25,6 @@ const JOB_LINES: Record<Jobs, readonly string[]> = {
 
 /** The code that `nest add` writes. It sets retention, because by default mmmq keeps everything and fills the disk. */
 export function moduleCall(dataDir: string, jobs: Jobs): string {
-  const options = [`store: './${dataDir}',`, ...EVENTS, ...JOB_LINES[jobs]];
+  const options = [`store: './${dataDir}',`, "defaults: '0.7',", ...EVENTS, ...JOB_LINES[jobs]];
   return ['MmmqModule.forRoot({', ...options.map((line) => `  ${line}`), '})'].join('\n');
 }

@@ -12,6 +12,7 @@ type Files = Record<string, string>;
 const NEST = join(REPOSITORY, 'node_modules/@nestjs/cli/bin/nest.js');
 const CALL = `MmmqModule.forRoot({
   store: './data',
+  defaults: '0.7',
   events: {
     // Keeps an event for a week, or longer while a listener needs it.
     retention: {
