@@ -5,6 +5,7 @@ import type { MmmqOptions } from './mmmq.options.js';
 const DEFAULTS: Readonly<Record<NonNullable<MmmqOptions['defaults']>, MmmqOptions>> = {
   '0.7': {
     memoryInTests: true,
+    jobs: { startAfterHooks: true },
     handlers: { longRetries: true, useToJson: true, followCronJobs: true },
   },
 };

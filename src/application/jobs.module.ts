@@ -12,11 +12,11 @@ import { CALLER, errorMessage } from '../core/index.js';
 import type { LocalSettings } from '../local/index.js';
 import { MMMQ_CONNECTION } from './connection.token.js';
 import { ErrorReporter } from './error-reporter.js';
-import { JobShutdown } from './job-shutdown.js';
 import type { JobFailure } from './mmmq.options.js';
 import { MMMQ_SETTINGS, type MmmqSettings } from './mmmq.settings.js';
 import { UnhandledJobs } from './unhandled-jobs.js';
 import { inside, inUserSpelling } from './user-spelling.js';
+import { JobWorkers } from './workers/index.js';
 
 /** The token that `BullModule.forRoot` provides. As a string, it needs no import of `@nestjs/bullmq`. */
 export const BULL_DEFAULTS = 'BULLMQ_CONFIG(default)';
@@ -79,18 +79,16 @@ async function connectionOf(
 ): Promise<MmmqConnection> {
   const { origin, local, jobs: { limits, removeOnComplete, removeOnFail } = {} } = settings;
   const { mmmqConnection } = await loadBullmq(origin);
+  const lifecycle = Lifecycle.of(modules);
+  const workers = new JobWorkers(lifecycle, settings, logger);
+  lifecycle.add(Layer.APPLICATION, workers);
   const onFailed = (job: Job, error: unknown): void => {
     const failure = failureOf(job);
     if (failure.isLastAttempt) logFailedJob(failure, error);
+    workers.onFailed(failure.queue);
     reporter.report(error, failure);
   };
-  const shutdown = new JobShutdown();
-  const lifecycle = Lifecycle.of(modules);
-  lifecycle.add(Layer.APPLICATION, {
-    stop: async () => warnOfActiveJobs(await shutdown.drain(local.broker.shutdownGraceMs)),
-    close: () => shutdown.close(lifecycle.hasFailed),
-  });
-  const hooks = { takesNoWork: !local.listen, onClient: shutdown.onClient, onFailed };
+  const hooks = { takesNoWork: !local.listen, onClient: workers.onClient, demand: workers.demand, onFailed };
   const ofCaller = { currentTransaction: local.broker.currentTransaction, [CALLER]: local.caller };
   const options = { ...locationOf(local), ...ofCaller, limits, removeOnComplete, removeOnFail, ...hooks };
   const spell = (option: string): string => (option === 'dir' ? 'store' : inside('jobs')(option));
@@ -120,14 +118,6 @@ function locationOf({ broker: { postgres, storage }, lockWaitMs }: LocalSettings
   const { url, schema, timeoutMs, pollIntervalMs, maxJobConnections } = postgres;
   const { password } = postgres as { readonly password?: () => string | Promise<string> };
   return { postgres: { url, schema, password, timeoutMs, pollIntervalMs, maxConnections: maxJobConnections } };
-}
-
-function warnOfActiveJobs(queues: readonly string[]): void {
-  if (queues.length === 0) return;
-  logger.warn(
-    `jobs of ${queues.join(', ')} are still active, and the shutdown hooks may now close what they use; give their ` +
-      '@Processor a shutdownTimeoutMs, or raise events.shutdownGraceMs',
-  );
 }
 
 /** BullMQ logs nothing, so a job would fail for good unnoticed, unlike a listener. */

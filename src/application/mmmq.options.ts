@@ -114,6 +114,16 @@ export interface JobsOptions {
   readonly prefix?: string | undefined;
   /** BullMQ's telemetry for every registered queue and its processors, such as `new BullMQOtel(…)`. */
   readonly telemetry?: object | undefined;
+  /**
+   * Starts the processors after the last startup hook. A hook that awaits a job starts those of its queue. Default
+   * false, or true with `defaults: '0.7'`.
+   */
+  readonly startAfterHooks?: boolean | undefined;
+  /**
+   * Stops the processors, and waits for their jobs, before the first shutdown hook. With false, they take jobs until
+   * `onApplicationShutdown`, so a hook can tell a job to end. Default true.
+   */
+  readonly drainBeforeHooks?: boolean | undefined;
 }
 
 /** The options of `OperationsModule`. One of `auth`, `guards` and `devSignIn` must protect the routes. */

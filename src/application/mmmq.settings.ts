@@ -41,7 +41,16 @@ export const OPTION_NAMES: readonly string[] = [
   'memoryInTests',
   'handlers',
 ];
-const JOBS = ['defaultJobOptions', 'removeOnComplete', 'removeOnFail', 'limits', 'prefix', 'telemetry'];
+const JOB_SWITCHES = ['startAfterHooks', 'drainBeforeHooks'] as const;
+const JOBS = [
+  'defaultJobOptions',
+  'removeOnComplete',
+  'removeOnFail',
+  'limits',
+  'prefix',
+  'telemetry',
+  ...JOB_SWITCHES,
+];
 /** Options that are often put next to `defaultJobOptions`. */
 const JOB_DEFAULTS = ['attempts', 'backoff', 'priority', 'keepLogs'];
 const NUMERIC_JOB_DEFAULTS = ['attempts', 'delay', 'priority', 'keepLogs', 'stackTraceLimit', 'sizeLimit', 'timestamp'];
@@ -133,6 +142,9 @@ export function assertShape(options: MmmqOptions, rules: OptionRules, others: re
   if (typeof jobs === 'boolean') return;
   if (!isObject(jobs as unknown)) throw rules.invalid('jobs', jobs, 'must be true, false or an object of options');
   assertGroup('jobs', jobs, JOBS, rules);
+  for (const name of JOB_SWITCHES)
+    if (jobs[name] !== undefined && typeof jobs[name] !== 'boolean')
+      throw rules.invalid(`jobs.${name}`, jobs[name], 'must be true or false');
   rules.object('jobs.limits', jobs.limits ?? {}, JOB_LIMITS);
   assertJobDefaults(jobs.defaultJobOptions ?? {}, rules);
 }

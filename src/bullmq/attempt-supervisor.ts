@@ -41,7 +41,8 @@ export class AttemptSupervisor {
   readonly #running = new Set<RunningAttempt>();
   readonly #abandonedTokens = new Set<string>();
   #shutdownTimer: NodeJS.Timeout | undefined;
-  #isPastDeadline = false;
+  isPastDeadline = false;
+  returnedAtDeadline = 0;
 
   /**
    * @returns undefined if the worker has none of the options
@@ -66,7 +67,7 @@ export class AttemptSupervisor {
     this.#shutdownTimeoutMs = shutdownTimeoutMs;
     this.#process = worker.callProcessJob.bind(worker);
     worker.callProcessJob = (job, token, signal) =>
-      this.#isPastDeadline ? returnToQueue(job, token) : this.#run(job, token, signal);
+      this.isPastDeadline ? returnToQueue(job, token) : this.#run(job, token, signal);
     worker.once('closing', () => this.startShutdownDeadline());
     worker.once('closed', () => {
       clearTimeout(this.#shutdownTimer);
@@ -156,7 +157,8 @@ export class AttemptSupervisor {
   }
 
   #returnAll(timeoutMs: number): void {
-    this.#isPastDeadline = true;
+    this.isPastDeadline = true;
+    this.returnedAtDeadline = this.#running.size;
     const reason = new MmmqError(
       ErrorCode.CLOSED,
       `the worker is closing, and the job did not finish within ${timeoutMs} ms (shutdownTimeoutMs)`,
@@ -190,7 +192,7 @@ export class AttemptSupervisor {
   }
 }
 
-async function returnToQueue(job: Job, token: string): Promise<never> {
+export async function returnToQueue(job: Job, token: string): Promise<never> {
   // If the move fails, the job stalls. Any other error than this one would make BullMQ fail the attempt.
   await job.moveToWait(token).catch(() => undefined);
   throw new bullmq.WaitingError();

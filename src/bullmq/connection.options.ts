@@ -13,6 +13,8 @@ import {
 import type { Location } from '../queues/connection/index.js';
 import { DEFAULT_LIMITS, HIGHEST_LIMITS, type KeepRule, type QueueLimits } from '../queues/model/index.js';
 import { CURRENT_TRANSACTION_RULE, type CurrentTransaction } from '../transactions/index.js';
+import type { DemandListener } from './demand-watch.js';
+import type { ManagedWorker } from './managed-worker.js';
 
 export interface CommonConnectionOptions {
   /** Raises or lowers the limits for the calls of this connection. */
@@ -47,6 +49,8 @@ export interface CommonConnectionOptions {
    * @internal
    */
   readonly onClient?: ((client: ConnectionClient) => void) | undefined;
+  /** @internal */
+  readonly demand?: DemandListener | undefined;
 }
 
 /** Jobs in a data directory. Several processes of one machine may name the same one. */
@@ -158,7 +162,7 @@ const REDIS_TUNING = `autoPipeliningIgnoredCommands autoResendUnfulfilledCommand
   commandTimeout connectionName connectTimeout disableClientInfo disconnectTimeout enableAutoPipelining
   enableOfflineQueue enableReadyCheck family keepAlive lazyConnect maxLoadingRetryTime maxRetriesPerRequest noDelay
   reconnectOnError retryStrategy showFriendlyErrorStack skipVersionCheck socketTimeout`.split(/\s+/);
-const IGNORED = [MARK, 'takesNoWork', 'onFailed', 'onClient', REDIS_CONNECTOR, ...REDIS_TUNING];
+const IGNORED = [MARK, 'takesNoWork', 'onFailed', 'onClient', 'demand', REDIS_CONNECTOR, ...REDIS_TUNING];
 const LOCK_WAIT: IntegerRule = { min: 0, max: 3_600_000, byDefault: 15_000 };
 /** A broker keeps the receipt of a call for ten minutes. */
 const RETRY_FOR: IntegerRule = { min: 0, max: 300_000, byDefault: 30_000 };
@@ -316,8 +320,7 @@ function postgresOf({ postgres }: PostgresConnection, rules: OptionRules): Locat
  */
 export interface ConnectionClient {
   readonly owner: Worker | QueueBase;
-  readonly isWorker: boolean;
   readonly session: { once(event: 'close', listener: () => void): unknown };
-  readonly supervisor: { startShutdownDeadline(): number | undefined } | undefined;
-  readonly pauseForShutdown: (worker: Worker) => Promise<void>;
+  /** Set for a worker that takes jobs. */
+  readonly managed: ManagedWorker | undefined;
 }

@@ -13,13 +13,14 @@ import {
   type MmmqConnectionOptions,
   REDIS_CONNECTOR,
 } from './connection.options.js';
+import { watchDemand } from './demand-watch.js';
 import { restoreContextIn } from './job-context.js';
 import { detachLoops } from './loop-context.js';
+import { ManagedWorker } from './managed-worker.js';
 import { MmmqBackend } from './mmmq.backend.js';
 import { wrapPlainAdds } from './plain-adds.js';
 import { Session } from './session.js';
 import { logUnheardErrors } from './unheard-errors.js';
-import { pauseForShutdown } from './worker-internals.js';
 import type { OwnerOptions } from './working.backend.js';
 
 const DEFAULT_PREFIX = 'bull';
@@ -71,8 +72,12 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   if (isWorker && owner.allowRemoteCancel === true) backend.watchCancellations(this as bullmq.Worker);
   detachLoops(this, settings);
   if (isWorker && this !== undefined) prepareWorker(this as bullmq.Worker, options.connection);
-  if (this !== undefined)
-    options.connection.onClient?.({ owner: this as bullmq.QueueBase, isWorker, session, supervisor, pauseForShutdown });
+  const { demand, onClient } = options.connection;
+  if (demand !== undefined) watchDemand(backend, session, demand);
+  if (this !== undefined && onClient !== undefined) {
+    const managed = isListed ? new ManagedWorker(this as bullmq.Worker, client.queue, session, supervisor) : undefined;
+    onClient({ owner: this as bullmq.QueueBase, session, managed });
+  }
   logUnheardErrors(this, name);
   return backend;
 };

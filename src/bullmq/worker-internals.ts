@@ -32,16 +32,3 @@ export function internalsOf(given: unknown, feature: string): WorkerInternals {
   if (typeof worker?.callProcessJob !== 'function') throw noProcessorMethod(feature);
   return worker;
 }
-
-/**
- * Pauses the worker, and waits for its active jobs. BullMQ's `pause()` does not wait if the worker is paused already.
- * From now on it does, because the application may pause the worker too, before or after this call.
- */
-export function pauseForShutdown(worker: Worker): Promise<void> {
-  const pause = worker.pause.bind(worker);
-  worker.pause = async (doNotWaitActive) => {
-    await pause(doNotWaitActive);
-    if (doNotWaitActive !== true) await (worker as unknown as WorkerInternals).mainLoopRunning;
-  };
-  return worker.pause();
-}

@@ -23,6 +23,8 @@ export interface Part {
   stop?(): unknown;
   /** After the last shutdown hook, or after a hook has thrown. */
   close?(): unknown;
+  /** Runs the application's hooks of one kind, so that it can give them an asynchronous context. */
+  aroundHooks?(callHooks: () => Promise<void>): Promise<void>;
 }
 
 type StartupPhase = 'open' | 'bootstrap' | 'start';
@@ -114,7 +116,7 @@ export class Lifecycle {
       if (hook === 'onApplicationBootstrap') await this.run('bootstrap');
       if (hook === 'onModuleDestroy') await this.stop();
       this.runningHooks.add(hook);
-      await callHooks().finally(() => this.runningHooks.delete(hook));
+      await this.withinParts(callHooks).finally(() => this.runningHooks.delete(hook));
       if (hook === 'onApplicationBootstrap') await this.run('start');
       if (hook === 'onApplicationShutdown') await this.close();
     } catch (error) {
@@ -122,6 +124,10 @@ export class Lifecycle {
       await this.close();
       throw error;
     }
+  }
+
+  private withinParts(callHooks: () => Promise<void>): Promise<void> {
+    return this.layers.flat().reduce((inner, part) => part.aroundHooks?.bind(part, inner) ?? inner, callHooks)();
   }
 
   private async open(): Promise<void> {

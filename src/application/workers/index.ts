@@ -1,0 +1,1 @@
+export { JobWorkers } from './job-workers.js';

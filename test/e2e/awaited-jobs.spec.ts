@@ -1,0 +1,182 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, describe, expect, it } from '@jest/globals';
+import { BullModule, getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
+import type { Provider } from '@nestjs/common';
+import { Test, type TestingModule } from '@nestjs/testing';
+import { FlowProducer, type Job, type Queue, QueueEvents } from 'bullmq';
+import { MMMQ_CONNECTION, MmmqModule, type MmmqOptions } from '../../src/index.js';
+import { withMemoryStorage } from '../../src/testing/index.js';
+import { Gate } from '../support/gate.js';
+import { until } from '../support/until.js';
+
+/** Long enough for a worker that is wrongly running to take a job. */
+const MOMENT_MS = 150;
+const NO_GRACE = { events: { shutdownGraceMs: 0 } };
+const SHUTTING_DOWN = expect.stringContaining('the application is shutting down');
+
+let app: TestingModule;
+let warnings: string[];
+/** The names of the jobs that have started. */
+let started: string[];
+let closing: Promise<void> | undefined;
+const close = () => (closing ??= app?.close());
+afterEach(close);
+
+function processor(name: string, work: (job: Job) => unknown = () => 'done', options = {}) {
+  @Processor(name, options)
+  class Own extends WorkerHost {
+    async process(job: Job): Promise<unknown> {
+      started.push(job.name);
+      return work(job);
+    }
+  }
+  return Own;
+}
+
+async function start(processors: Provider[], hooks: object, options: MmmqOptions = {}): Promise<void> {
+  [warnings, started, closing] = [[], [], undefined];
+  const queues = BullModule.registerQueue({ name: 'mail' }, { name: 'pdf' });
+  const imports = [MmmqModule.forRoot({ jobs: true, ...options }), queues];
+  const providers = [...processors, { provide: 'hooks', useValue: hooks }];
+  app = await withMemoryStorage(Test.createTestingModule({ imports, providers }))
+    .setLogger({ log() {}, error() {}, warn: (line: string) => void warnings.push(line) })
+    .compile();
+  await app.init();
+}
+
+const queue = (name = 'mail'): Queue => app.get(getQueueToken(name));
+const addMails = (length: number) => queue().addBulk(Array.from({ length }, () => ({ name: 'mail', data: {} })));
+const counts = () => queue().getJobCounts('completed', 'failed', 'waiting');
+const warningsOf = (option: string) => warnings.filter((line) => line.includes(option));
+const fail = () => Promise.reject(new Error('the pool is closed'));
+
+function resultOf(job: Job): Promise<unknown> {
+  const events = new QueueEvents(job.queueName, { connection: app.get(MMMQ_CONNECTION), lastEventId: '0' });
+  return job.waitUntilFinished(events).finally(() => events.close());
+}
+
+describe('at startup', () => {
+  it("no waiting job fails with defaults: '0.7'", async () => {
+    let isReady = false;
+    const onModuleInit = () => addMails(200).then(counts);
+    const onApplicationBootstrap = () => sleep(MOMENT_MS).then(() => (isReady = true));
+    const mailer = processor('mail', () => isReady || fail());
+    await start([mailer], { onModuleInit, onApplicationBootstrap }, { defaults: '0.7' });
+    await until(async () => (await queue().getJobCountByTypes('completed', 'failed')) === 200);
+    expect(await counts()).toEqual({ completed: 200, failed: 0, waiting: 0 });
+  });
+
+  it('failing jobs log the remedy once, and later ones do not', async () => {
+    const failThree = () => addMails(3).then(() => until(async () => (await counts()).failed === 3));
+    await start([processor('mail', fail)], { onApplicationBootstrap: failThree });
+    expect(warningsOf('jobs.startAfterHooks')).toHaveLength(1);
+    await close();
+    await start([processor('mail', fail)], {});
+    await failThree();
+    expect(warningsOf('jobs.startAfterHooks')).toEqual([]);
+  });
+
+  it.each([
+    ['awaits a job', resultOf],
+    ['polls a job', (job: Job) => until(() => job.isCompleted())],
+    ['polls a queue', () => until(async () => (await queue('pdf').getJobCountByTypes('waiting', 'active')) === 0)],
+  ])('a hook that %s starts only that queue', async (_how, wait) => {
+    const onApplicationBootstrap = async () => {
+      await addMails(1);
+      await wait(await queue('pdf').add('pdf', {}));
+      started.push('hook ended');
+    };
+    await start([processor('mail'), processor('pdf')], { onApplicationBootstrap }, { jobs: { startAfterHooks: true } });
+    await until(() => started.length === 3);
+    expect(started).toEqual(['pdf', 'hook ended', 'mail']);
+  });
+
+  it('a failed hook starts no job', async () => {
+    const hooks = { onApplicationBootstrap: () => addMails(1).then(fail) };
+    await expect(start([processor('mail')], hooks, { defaults: '0.7' })).rejects.toThrow('the pool is closed');
+    expect(started).toEqual([]);
+  });
+});
+
+it.each(['onApplicationBootstrap', 'onModuleDestroy'])('%s can await a flow over two queues', async (hook) => {
+  const awaitFlow = async () => {
+    const flows = new FlowProducer({ connection: app.get(MMMQ_CONNECTION) });
+    const { job } = await flows.add({ name: 'mail', queueName: 'mail', children: [{ name: 'pdf', queueName: 'pdf' }] });
+    await resultOf(job).finally(() => flows.close());
+  };
+  await start([processor('mail'), processor('pdf')], { [hook]: awaitFlow }, { defaults: '0.7' });
+  await close();
+  expect(started).toEqual(['pdf', 'mail']);
+});
+
+it.each(['startAfterHooks', 'drainBeforeHooks'])('jobs.%s must be a boolean', (name) => {
+  expect(() => MmmqModule.forRoot({ jobs: { [name]: 'false' } })).toThrow(new RegExp(`jobs.${name}.*true or false`));
+});
+
+describe('during the shutdown hooks', () => {
+  /** Runs `request` outside the context of a hook, while that hook waits for it. */
+  async function whileClosing(processors: Provider[], request: () => Promise<void>, before?: () => unknown) {
+    const [begun, ended] = [new Gate(), new Gate()];
+    await start(processors, { onModuleDestroy: () => (begun.open(), ended.opened) }, NO_GRACE);
+    await before?.();
+    void close();
+    await begun.opened.then(request).finally(() => ended.open());
+  }
+
+  const startMail = () => addMails(1).then(() => until(() => started.length === 1));
+
+  it.each([
+    ['awaited', resultOf],
+    ['polled', (job: Job) => until(async () => (await job.getState()) === 'completed')],
+  ])('%s jobs run, and no others', (_how, wait) =>
+    whileClosing([processor('mail', undefined, { concurrency: 3 })], async () => {
+      for (const job of (await addMails(10)).slice(0, 2)) await wait(job);
+      await sleep(MOMENT_MS);
+      expect(started).toHaveLength(2);
+    }),
+  );
+
+  it("a dashboard's polls start no job", () =>
+    whileClosing([processor('mail')], async () => {
+      await addMails(1);
+      for (let poll = 0; poll < 10; poll += 1) await (await queue().getJob('1')).getState().then(counts);
+      await sleep(MOMENT_MS);
+      expect(started).toEqual([]);
+    }));
+
+  it('an awaited job that fails goes back to its queue, and its wait is rejected', () =>
+    whileClosing([processor('mail', fail)], async () => {
+      const [job] = await addMails(10);
+      expect(await resultOf(job).catch(String)).toEqual(SHUTTING_DOWN);
+      expect([started.length, await counts()]).toEqual([1, { completed: 0, failed: 0, waiting: 10 }]);
+      expect(warningsOf('jobs.drainBeforeHooks')).toEqual([expect.stringContaining('waitUntilFinished')]);
+    }));
+
+  it('a job whose own wait is rejected goes back to its queue', () =>
+    whileClosing(
+      [
+        processor('mail', async () => resultOf(await queue('pdf').add('pdf', {}, { delay: 3_600_000 }))),
+        processor('pdf'),
+      ],
+      async () => {
+        await until(async () => (await queue().getActiveCount()) === 0);
+        expect(await counts()).toEqual({ completed: 0, failed: 0, waiting: 1 });
+      },
+      startMail,
+    ));
+
+  it('a worker that the application has paused stays paused', () => {
+    const mailer = processor('mail');
+    return whileClosing([mailer], async () => {
+      await app.get(mailer).worker.pause();
+      expect([await resultOf(await queue().add('mail', {})).catch(String), started]).toEqual([SHUTTING_DOWN, []]);
+    });
+  });
+
+  it('the log has named the option for a job that went back before them', () =>
+    whileClosing(
+      [processor('mail', () => new Gate().opened, { shutdownTimeoutMs: 0 })],
+      async () => expect(warningsOf('jobs.drainBeforeHooks')).toContainEqual(expect.stringContaining('went back')),
+      startMail,
+    ));
+});
