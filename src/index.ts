@@ -41,6 +41,7 @@ export {
   type HandlerRun,
   type HandlersOptions,
   type PayloadClass,
+  type PayloadCodec,
 } from './durable/index.js';
 export type { LocalConsumerOptions, LocalDeliveryOptions, LocalProducerOptions } from './local/index.js';
 export {

@@ -40,6 +40,7 @@ export const OPTION_NAMES: readonly string[] = [
   'defaults',
   'memoryInTests',
   'handlers',
+  'codecs',
 ];
 const JOB_SWITCHES = ['startAfterHooks', 'drainBeforeHooks'] as const;
 const JOBS = [

@@ -2,6 +2,7 @@ import type { InjectionToken } from '@nestjs/common';
 import type { ModuleRef, ModulesContainer } from '@nestjs/core';
 import { RetentionService } from '../broker/management/index.js';
 import { modulesWith } from '../common/lifecycle/index.js';
+import { loadToPlain, type ToPlain } from '../common/typed-topic/index.js';
 import { ConsumerEndpoint, type Listener, ListenerExplorer } from '../consumer/index.js';
 import { TopicPattern } from '../core/index.js';
 import type { LocalDeliveryOptions } from '../local/index.js';
@@ -29,6 +30,7 @@ export class DurableHandlers implements HandlerHost {
   readonly deliveries: Map<string, LocalDeliveryOptions> = new Map();
   readonly longFailures: Map<string, unknown> = new Map();
   pendingWrites = 0;
+  toPlain: ToPlain | undefined;
   private connected: Promise<void> | undefined;
 
   constructor(
@@ -67,6 +69,8 @@ export class DurableHandlers implements HandlerHost {
       const namesake = handlers.find(({ name }) => name.toLowerCase() === options.name?.toLowerCase());
       if (namesake !== undefined) throw nameConflict(namesake, `@MessageListener of ${label}`);
     }
+    const hasPayloads = handlers.some(({ decorator }) => decorator !== '@DurableCron');
+    if (hasPayloads && this.options.handlers?.useToJson === true) this.toPlain = await loadToPlain();
     for (const [decorator, load] of Object.entries(KINDS)) {
       const ofKind = handlers.filter((handler) => handler.decorator === decorator);
       if (ofKind.length > 0) await (await load()).connect(ofKind, this);

@@ -1,5 +1,7 @@
 import type { OptionRules } from '../common/options/index.js';
+import { assertCodecs } from './codecs.option.js';
 import { assertCronOptions, type CronMethodOptions } from './cron/cron.options.js';
+import type { PayloadCodec } from './payload/index.js';
 
 /** How all durable handlers behave. */
 export interface HandlersOptions {
@@ -28,6 +30,11 @@ export interface HandlersOptions {
 export interface DurableOptions {
   /** How all durable handlers behave. */
   readonly handlers?: HandlersOptions | undefined;
+  /**
+   * Each `{ name, type, encode, decode }` stores and restores the instances of one class in the events of durable
+   * handlers. Default none.
+   */
+  readonly codecs?: readonly PayloadCodec[] | undefined;
 }
 
 const SWITCHES = ['longRetries', 'useToJson', 'followCronJobs', 'warnWithoutContext'] as const;
@@ -37,11 +44,12 @@ const SWITCHES = ['longRetries', 'useToJson', 'followCronJobs', 'warnWithoutCont
  * @throws {InvalidValueError} if one is invalid
  * @internal
  */
-export function durableOptions({ handlers = {} }: DurableOptions, rules: OptionRules): DurableOptions {
+export function durableOptions({ handlers = {}, codecs = [] }: DurableOptions, rules: OptionRules): DurableOptions {
   rules.object('handlers', handlers, [...SWITCHES, 'cron']);
   if (handlers.cron !== undefined) assertCronOptions(handlers.cron, rules);
   for (const name of SWITCHES)
     if (handlers[name] !== undefined && typeof handlers[name] !== 'boolean')
       throw rules.invalid(`handlers.${name}`, handlers[name], 'must be true or false');
-  return { handlers };
+  assertCodecs(codecs, rules);
+  return { handlers, codecs };
 }

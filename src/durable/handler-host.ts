@@ -1,5 +1,6 @@
 import type { InjectionToken } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
+import type { ToPlain } from '../common/typed-topic/index.js';
 import type { Listener } from '../consumer/index.js';
 import type { LocalDeliveryOptions } from '../local/index.js';
 import type { DurableHandler } from './durable-handler.js';
@@ -10,6 +11,8 @@ export interface HandlerHost {
   readonly modules: ModulesContainer;
   /** Validated, and with the set of `defaults` applied. */
   readonly options: DurableOptions;
+  /** From the application's class-transformer, if payloads follow it. An emit could not wait for it to load. */
+  readonly toPlain?: ToPlain | undefined;
   /** Events that are emitted and not stored yet. The test helpers wait for them. */
   pendingWrites: number;
   /** The latest error of each handler with long retries, by its name. The test helpers do not wait for those. */

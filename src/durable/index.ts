@@ -12,4 +12,4 @@ export {
   DurableOnEvent,
   type DurableOnEventOptions,
 } from './events/event.decorators.js';
-export type { PayloadClass } from './payload/index.js';
+export type { PayloadClass, PayloadCodec } from './payload/index.js';

@@ -3,6 +3,7 @@ import type { plainToInstance } from 'class-transformer';
 import type { getMetadataStorage, validate } from 'class-validator';
 import { validationLoaders } from '../lifecycle/index.js';
 import { installedRequire } from '../packaging/index.js';
+import type { ToPlain } from './to-plain.js';
 
 export interface DtoLibraries {
   readonly toInstance: typeof plainToInstance;
@@ -21,6 +22,8 @@ interface Validator {
 interface Transformer {
   readonly plainToInstance?: typeof plainToInstance;
   readonly plainToClass?: typeof plainToInstance;
+  readonly instanceToPlain?: ToPlain;
+  readonly classToPlain?: ToPlain;
 }
 
 let loading: Promise<DtoLibraries> | undefined;
@@ -34,8 +37,27 @@ export function dtoLibraries(): Promise<DtoLibraries> {
   return (loading ??= load());
 }
 
+/** `instanceToPlain` of the application's class-transformer, if it has one. */
+export async function loadToPlain(): Promise<ToPlain | undefined> {
+  const transformer = await (nestPath() === undefined ? bundledTransformer() : loadTransformer());
+  return transformer.instanceToPlain ?? transformer.classToPlain;
+}
+
+/** A bundle of an application without DTOs may leave the package out, and Nest would then end the process. */
+async function bundledTransformer(): Promise<Transformer> {
+  try {
+    return await import('class-transformer');
+  } catch {
+    return {};
+  }
+}
+
+async function loadTransformer(): Promise<Transformer> {
+  return isMissing('class-transformer') ? {} : validationLoaders.loadTransformer();
+}
+
 async function load(): Promise<DtoLibraries> {
-  const transformer: Transformer = isMissing('class-transformer') ? {} : await validationLoaders.loadTransformer();
+  const transformer = await loadTransformer();
   const validator: Validator = await (isMissing('class-validator')
     ? import('class-validator')
     : validationLoaders.loadValidator<Validator>());
@@ -50,17 +72,22 @@ async function load(): Promise<DtoLibraries> {
 
 /** Checked first, because Nest ends the process if it cannot load a package. */
 function isMissing(name: string): boolean {
-  let nestPath: string;
+  const nest = nestPath();
+  // A bundle contains its packages.
+  if (nest === undefined) return false;
   try {
-    nestPath = installedRequire().resolve('@nestjs/common');
-  } catch {
-    // A bundle contains its packages.
-    return false;
-  }
-  try {
-    installedRequire(nestPath).resolve(name);
+    installedRequire(nest).resolve(name);
     return false;
   } catch {
     return true;
+  }
+}
+
+/** Undefined in a bundle. */
+function nestPath(): string | undefined {
+  try {
+    return installedRequire().resolve('@nestjs/common');
+  } catch {
+    return undefined;
   }
 }

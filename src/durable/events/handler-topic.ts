@@ -11,6 +11,7 @@ import { callerTransaction, requireForCommit } from '../../transactions/index.js
 import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
 import {
+  type ClassMarks,
   classNameOf,
   PayloadClasses,
   type PayloadRules,
@@ -29,6 +30,7 @@ interface StoredEvent extends EventOrigin {
   /** That of the first argument, for the console. */
   readonly class: string | undefined;
   readonly args: readonly unknown[];
+  readonly marks: ClassMarks | undefined;
 }
 
 /** One decorator of a handler. */
@@ -46,13 +48,13 @@ const STARTUP_MS = 60_000;
 const UNTRACKED =
   'was emitted in a transaction that is not tracked, which can commit without an event that it does not await; wrap ' +
   'the adapter in trackTransactions, or use withTransaction (docs/start/transactions.md)';
+const WITHOUT_TO_JSON = ". Payloads follow toJSON and @Exclude only with defaults: '0.7' (docs/events/payloads.md)";
 /** The remedy is the same for all handlers of an application. */
 const WARNED_OF_UNTRACKED = new WeakSet<HandlerHost>();
 
 /** Stores the events of one handler, and calls it with the stored ones. */
-export class HandlerTopic implements PayloadRules {
-  readonly classes: PayloadClasses;
-  readonly maxBytes: number;
+export class HandlerTopic {
+  private readonly rules: PayloadRules;
   private readonly logger = new SafeLogger(new Logger('MmmqModule'));
   private readonly producer: Producer;
   private readonly settings: LocalSettings;
@@ -68,13 +70,19 @@ export class HandlerTopic implements PayloadRules {
   ) {
     const { provided, method, declarations, label } = handler;
     const parameters = (Reflect.getMetadata('design:paramtypes', provided.prototype, method) ?? []) as unknown[];
-    this.classes = new PayloadClasses([...parameters, ...declarations.flatMap(({ classes }) => classes)], label);
+    const known = [...parameters, ...declarations.flatMap(({ classes }) => classes)];
+    const { codecs, handlers: { useToJson } = {} } = host.options;
+    const advice = useToJson === undefined ? WITHOUT_TO_JSON : '';
     this.producer = host.get(Producer);
     this.settings = host.get(LOCAL_SETTINGS);
-    this.maxBytes = this.settings.broker.message.maxBytes;
+    this.rules = {
+      classes: new PayloadClasses(known, label, { codecs, useToJson, toPlain: host.toPlain }),
+      maxBytes: this.settings.broker.message.maxBytes,
+      warn: (warning, path) => this.warn(warning + advice, path),
+    };
     this.reports = host.get(NodeReports);
     this.section = `classes/${handler.name}`;
-    this.reports.add(this.section, () => this.classes.storedNames);
+    this.reports.add(this.section, () => this.rules.classes.storedNames);
   }
 
   /** Also adds the handlers' listeners. */
@@ -114,7 +122,13 @@ export class HandlerTopic implements PayloadRules {
     this.host.pendingWrites += 1;
     try {
       const hadTenant = this.calls.hasTenant(args);
-      const content: StoredEvent = { event, hadTenant, class: classNameOf(args[0]), args: writePayload(args, this) };
+      const content: StoredEvent = {
+        event,
+        hadTenant,
+        class: classNameOf(args[0]),
+        args: writePayload(args, this.rules),
+        marks: this.rules.classes.marks,
+      };
       await this.producer.produce(this.handler.topic, content, { key: key && keyOf(key, args) });
     } catch (cause) {
       throw this.failureOf(event, cause);
@@ -126,7 +140,7 @@ export class HandlerTopic implements PayloadRules {
   private failureOf(event: string, cause: unknown): MmmqError {
     const outcome = cause instanceof ProduceIndeterminateError ? 'may not be stored' : 'was not stored';
     const isTooLarge = cause instanceof ProduceRefusedError && cause.status === PAYLOAD_TOO_LARGE;
-    const reason = isTooLarge ? `args ${tooLarge(this.maxBytes)}` : errorMessage(cause);
+    const reason = isTooLarge ? `args ${tooLarge(this.rules.maxBytes)}` : errorMessage(cause);
     const code = cause instanceof MmmqError ? cause.code : ErrorCode.NOT_STORED;
     return new MmmqError(code, `the event ${event} ${outcome} for ${this.handler.label}: ${reason}`, { cause });
   }
@@ -142,11 +156,11 @@ export class HandlerTopic implements PayloadRules {
   }
 
   private deliver(content: unknown, context: MessageContext): Promise<void> {
-    const { event, hadTenant, args } = (content ?? {}) as Partial<StoredEvent>;
+    const { event, hadTenant, args, marks } = (content ?? {}) as Partial<StoredEvent>;
     if (!Array.isArray(args))
       throw new Reject('content: must have the array args; emit the event, and do not produce it');
     try {
-      return this.calls.call(readPayload(args, this.classes), { event, hadTenant }, context);
+      return this.calls.call(readPayload(args, this.rules.classes, marks), { event, hadTenant }, context);
     } catch (error) {
       if (error instanceof UnknownClass) return this.postponeOrReject(error);
       throw error;
@@ -155,8 +169,8 @@ export class HandlerTopic implements PayloadRules {
 
   /** During a rolling deploy, the old process still runs the handler while the new one emits its new classes. */
   private async postponeOrReject(error: UnknownClass): Promise<never> {
-    if (!(await this.mayOtherProcessHave(error.className))) throw error;
-    const reason = `has the class ${error.className}, which this process lacks, and waits for the end of the deploy`;
+    if (!(await this.mayOtherProcessHave(error.storedName))) throw error;
+    const reason = `has ${error.subject}, which this process lacks, and waits for the end of the deploy`;
     this.warn(reason, () => 'an event');
     throw new RetryLater(UNKNOWN_CLASS_RETRY_MS, `the event ${reason}`);
   }

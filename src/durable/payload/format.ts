@@ -7,9 +7,12 @@
  *     { "$type": "Map", "value": [["a", 1]] }
  *     { "$type": "Error", "message": "…" }
  *     { "$class": "Order", "id": 7 }
+ *     { "$class": "codec:money", "value": "9.99" }
+ *     { "$id": 7 }                       a field that is not enumerable
  *     { "$type": "ref", "value": 2 }     a repeat of the third array, object, set or map, in the order of the text
  *
- * Stored events outlive a release, so only add to this format.
+ * Stored events outlive a release, so only add to this format. A codec looks like a class, because 0.6.0 waits for a
+ * process that has an unknown class, but makes a dead letter of an unknown type.
  *
  * superjson and typeson have such a shape too. But both break a cycle through class instances, such as
  * `order.items[0].order`, and superjson does not recognize the objects of a Jest test.
@@ -51,6 +54,15 @@ export const VALUE_TYPES: ReadonlyMap<string, ValueType> = new Map(
 
 /** The properties of an error that are not enumerable. */
 export const ERROR_FIELDS: readonly string[] = ['name', 'message', 'stack', 'cause', 'errors'];
+
+/** Precedes the name of a codec. No name of a class has a colon. */
+export const CODEC_PREFIX = 'codec:';
+
+/** The ids that are kept if `toJSON` omits them, by their stored keys. They stay out of the copy's JSON too. */
+export const KEPT_IDS: ReadonlyMap<string, string> = new Map([
+  ['$id', 'id'],
+  ['$_id', '_id'],
+]);
 
 /** Keeps the application's keys apart from the markers. An assignment to `__proto__` would set the prototype. */
 export function storedKey(key: string): string {

@@ -1,8 +1,15 @@
 import { Buffer } from 'node:buffer';
 import { types } from 'node:util';
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
-import { ERROR_FIELDS, type Fields, storedKey, VALUE_TYPES } from './format.js';
-import { isPlainObject, type PayloadClasses } from './payload-classes.js';
+import { isAggregate, PUBLISH_METHODS } from './aggregates.js';
+import type { PayloadCodec } from './codec.js';
+import { CopyCheck, type TrialCopy } from './copy-check.js';
+import { CODEC_PREFIX, ERROR_FIELDS, type Fields, KEPT_IDS, storedKey, VALUE_TYPES } from './format.js';
+import { jsonWarnings } from './json-warnings.js';
+import { holdsStream, isLive } from './live-objects.js';
+import type { PayloadClasses } from './payload-classes.js';
+import { builtInTypeOf, hasToJson, isError } from './reflection.js';
+import { synchronous } from './synchronous.js';
 
 export interface PayloadRules {
   readonly classes: PayloadClasses;
@@ -18,6 +25,8 @@ const MAX_PATH_LENGTH = 200;
 const IDENTIFIER = /^[A-Za-z_$][\w$]*$/;
 /** The shortest value and its comma. */
 const MIN_VALUE_BYTES = 2;
+const AGGREGATE = 'is an aggregate, whose copy cannot apply or publish events; to change it, load it in the handler';
+const LIVE = 'is a transaction, a request, a connection or a stream, which cannot be stored; send only data';
 
 /** Ends the walk. Its message follows the path. */
 class Unstorable extends Error {}
@@ -38,11 +47,22 @@ export function writePayload(args: readonly unknown[], rules: PayloadRules): unk
 
 class PayloadWriter {
   private readonly keys: (string | number)[] = [];
+  /** The object that has each of the keys. */
+  private readonly parents: object[] = [];
   private readonly positions = new Map<object, number>();
+  /** The instances whose encoded values are being written. They do not exist while those are read. */
+  private readonly encoding: object[] = [];
+  /** The fields of the arguments below which an instance has lost its class. */
+  private readonly lossyFields = new Set<string>();
+  /** Set inside an instance whose fields are a library's internals. A warning about those would mislead. */
+  private isQuiet = false;
   /** A lower bound, which stops the copy of a huge payload early. The broker checks the exact size. */
   private bytes = 0;
 
-  constructor(private readonly rules: PayloadRules) {}
+  constructor(
+    private readonly rules: PayloadRules,
+    private readonly check: CopyCheck = new CopyCheck(rules.classes),
+  ) {}
 
   /** `args[0].order.items[2]` */
   path(): string {
@@ -57,10 +77,13 @@ class PayloadWriter {
     return written;
   }
 
+  /** @returns undefined for a field that is left out */
   private member(parent: object, key: string | number): unknown {
     if (this.keys.push(key) > MAX_DEPTH) throw new Unstorable(`is nested more than ${MAX_DEPTH} levels deep`);
+    this.parents.push(parent);
     this.count(MIN_VALUE_BYTES + (typeof key === 'string' ? key.length : 0));
     const written = this.value((parent as Fields)[key]);
+    this.parents.pop();
     this.keys.pop();
     return written;
   }
@@ -80,8 +103,23 @@ class PayloadWriter {
       case 'object':
         return value === null ? null : this.object(value);
       default:
-        throw new Unstorable(`is a ${typeof value}; send only data`);
+        return this.leaveOutOrReject(value);
     }
+  }
+
+  /** Gets a function or a symbol. Every live object has one somewhere, so this is where it is noticed. */
+  private leaveOutOrReject(value: unknown): undefined {
+    const { useToJson } = this.rules.classes;
+    const depth = useToJson ? [...this.parents, Object(value) as object].findIndex(isLive) : -1;
+    if (depth !== -1) {
+      this.keys.length = depth;
+      throw new Unstorable(LIVE);
+    }
+    const key = this.keys.at(-1);
+    if (!useToJson || typeof key !== 'string' || typeof value === 'symbol')
+      throw new Unstorable(`is a ${typeof value}; send only data`);
+    this.warn(`is a function, and is left out; the handler cannot call ${key}`);
+    return undefined;
   }
 
   private text($type: string, value: unknown): Fields {
@@ -92,13 +130,71 @@ class PayloadWriter {
 
   private object(value: object): unknown {
     const position = this.positions.get(value);
-    if (position !== undefined) return { $type: 'ref', value: position };
+    if (position !== undefined) {
+      if (this.encoding.includes(value)) throw new Unstorable('is in its own encoded value; make encode leave it out');
+      return { $type: 'ref', value: position };
+    }
+    const codec = this.rules.classes.codecOf(value);
+    if (codec !== undefined) return this.encoded(value, codec);
     const type = builtInTypeOf(value);
+    return this.needsToJson(value, type) ? this.json(value) : this.content(value, type);
+  }
+
+  private encoded(value: object, codec: PayloadCodec): Fields {
+    let encoded: unknown;
+    try {
+      encoded = synchronous(codec.encode(value));
+    } catch (cause) {
+      throw new Error(`the codec ${codec.name} has failed: ${errorMessage(cause)}`, { cause });
+    }
+    if (encoded === undefined || typeof encoded === 'function')
+      throw new Unstorable(`has the codec ${codec.name}, whose encode must return data`);
+    this.positions.set(value, this.positions.size);
+    this.encoding.push(value);
+    const written = this.member({ encoded }, 'encoded');
+    this.encoding.pop();
+    return { $class: CODEC_PREFIX + codec.name, value: written };
+  }
+
+  private needsToJson(value: object, type: string): boolean {
+    const { classes } = this.rules;
+    if (!classes.useToJson || !hasToJson(value)) return false;
+    if (type === 'Object') return true;
+    // An error stays one. The JSON of an `AxiosError` has the credentials of its request.
+    if (type !== 'other' || isError(value)) return false;
+    return classes.treatmentOf(value).storedName === undefined || !this.check.passes(value, () => this.trial(value));
+  }
+
+  private trial(value: object): TrialCopy {
+    const { classes, maxBytes } = this.rules;
+    const writer = new PayloadWriter({ classes, maxBytes, warn: () => undefined }, this.check);
+    return { stored: writer.items([value]), lossyFields: [...writer.lossyFields] };
+  }
+
+  private json(value: object): unknown {
+    if (holdsStream(value)) throw new Unstorable(LIVE);
+    const json = synchronous((value as { toJSON(key: string): unknown }).toJSON(String(this.keys.at(-1))));
+    if (json === value) return this.content(value, builtInTypeOf(value));
+    for (const warning of jsonWarnings(value, json)) this.warn(warning);
+    if (typeof json !== 'object' || json === null) return this.value(json);
+    const type = builtInTypeOf(json);
+    const written = this.content(json, type, value) as Fields;
+    if (type !== 'Object' && type !== 'other') return written;
+    for (const [stored, key] of KEPT_IDS)
+      if ((json as Fields)[key] === undefined && (value as Fields)[key] !== undefined) {
+        delete written[key];
+        written[stored] = this.member(value, key);
+      }
+    return written;
+  }
+
+  /** @param original what a later reference means, if the value is the result of its `toJSON` */
+  private content(value: object, type: string, original: object = value): unknown {
     // Fake timers have a subclass too, but its instances have no fields.
     if (type === 'Date' && Object.keys(value).length > 0)
       this.warn(`is an instance of ${value.constructor.name}, and arrives as a plain Date`);
     if (VALUE_TYPES.has(type)) return this.text(type, value);
-    this.positions.set(value, this.positions.size);
+    this.positions.set(original, this.positions.size);
     switch (type) {
       case 'Object':
         return this.fields(value, Object.keys(value), {});
@@ -118,22 +214,44 @@ class PayloadWriter {
   }
 
   private instance(value: object): Fields {
-    const { storedName, problem, warning } = this.rules.classes.treatmentOf(value);
-    if (problem !== undefined) throw new Unstorable(`${problem}; send its data instead`);
+    const { classes } = this.rules;
+    const { storedName, problem, warning } = classes.treatmentOf(value);
+    if (problem !== undefined) throw new Unstorable(`${problem}; send its data instead, or give its class a codec`);
     if (warning !== undefined) this.warn(warning);
+    if (storedName === undefined) this.lossyFields.add(String(this.keys[1]));
     const marked: Fields = storedName === undefined ? {} : { $class: storedName };
+    const keys = this.keysOf(value);
+    const wasQuiet = this.isQuiet;
+    this.isQuiet ||= !classes.useToJson && storedName === undefined && hasToJson(value);
+    const written = this.fields(value, keys, isError(value) ? { $type: 'Error', ...marked } : marked);
+    this.isQuiet = wasQuiet;
+    return written;
+  }
+
+  private keysOf(instance: object): string[] {
     // decimal.js, which Prisma uses, gives each instance its constructor as a field.
-    const keys = Object.keys(value).filter((key) => key !== 'constructor' || typeof value[key] !== 'function');
-    if (!(value instanceof Error || types.isNativeError(value))) return this.fields(value, keys, marked);
-    const hidden = ERROR_FIELDS.filter((key) => key in value && !keys.includes(key));
-    return this.fields(value, [...keys, ...hidden], { $type: 'Error', ...marked });
+    const methods = isAggregate(instance) ? PUBLISH_METHODS : ['constructor'];
+    const keys = Object.keys(instance).filter((key) => {
+      if (methods.includes(key) && typeof (instance as Fields)[key] === 'function') return false;
+      if (!this.rules.classes.wouldExpose(instance, key)) return true;
+      this.warn(
+        `arrives without the field ${key}, which class-transformer hides; to keep it, add the class to the option classes`,
+      );
+      return false;
+    });
+    return isError(instance)
+      ? [...keys, ...ERROR_FIELDS.filter((key) => key in instance && !keys.includes(key))]
+      : keys;
   }
 
   private fields(value: object, keys: readonly string[], written: Fields): Fields {
-    for (const key of keys) written[storedKey(key)] = this.member(value, key);
+    for (const key of keys) {
+      const member = this.member(value, key);
+      if (member !== undefined) written[storedKey(key)] = member;
+    }
     for (const symbol of Object.getOwnPropertySymbols(value))
       if (Object.prototype.propertyIsEnumerable.call(value, symbol))
-        this.warn('has a field with a symbol as its key, which is not stored');
+        this.warn(isAggregate(value) ? AGGREGATE : 'has a field with a symbol as its key, which is not stored');
     return written;
   }
 
@@ -144,23 +262,11 @@ class PayloadWriter {
   }
 
   private warn(warning: string): void {
-    this.rules.warn(warning, () => this.path());
+    if (!this.isQuiet) this.rules.warn(warning, () => this.path());
   }
 }
 
 /** What follows the path in the error. */
 export function tooLarge(maxBytes: number): string {
   return `makes the event larger than ${maxBytes} bytes; send an id instead, or raise events.message.maxBytes`;
-}
-
-/** Under Jest, `instanceof` misses the values that Node's own functions return. */
-function builtInTypeOf(value: object): string {
-  if (Array.isArray(value)) return 'Array';
-  if (isPlainObject(value)) return 'Object';
-  if (types.isDate(value)) return 'Date';
-  if (types.isUint8Array(value)) return Buffer.isBuffer(value) ? 'Buffer' : 'Uint8Array';
-  if (types.isMap(value)) return 'Map';
-  if (types.isSet(value)) return 'Set';
-  if (types.isRegExp(value)) return 'RegExp';
-  return value instanceof URL ? 'URL' : 'other';
 }

@@ -1,0 +1,65 @@
+import type { PayloadClasses } from './payload-classes.js';
+import { readPayload } from './payload.reader.js';
+import { classNameOf } from './reflection.js';
+
+/** An instance, written as its fields. */
+export interface TrialCopy {
+  readonly stored: readonly unknown[];
+  /** Its fields below which another instance has lost its class. */
+  readonly lossyFields: readonly string[];
+}
+
+/** Limits the memory for a class that is used as a dictionary. */
+const MAX_SHAPES = 100;
+
+/**
+ * Decides during one emit whether an instance of a known class with `toJSON` works as a copy of its fields. It checks
+ * each set of fields once, because an entity with a loaded relation can fail where one without it has passed.
+ */
+export class CopyCheck {
+  /** What holds only for this emit. A copy that could not be written may just have been too large. */
+  private readonly provisional = new Map<string, boolean>();
+
+  constructor(private readonly classes: PayloadClasses) {}
+
+  passes(instance: object, write: () => TrialCopy): boolean {
+    const { checkedShapes } = this.classes.treatmentOf(instance);
+    const shape = shapeOf(instance);
+    const known = checkedShapes.get(shape) ?? this.provisional.get(shape);
+    if (known !== undefined) return known;
+    // The trial asks about this instance too.
+    this.provisional.set(shape, true);
+    let passes = false;
+    try {
+      passes = this.isFaithful(instance, write());
+      if (checkedShapes.size < MAX_SHAPES) checkedShapes.set(shape, passes);
+    } catch {
+      // Its fields cannot be stored, but its JSON may.
+    }
+    this.provisional.set(shape, passes);
+    return passes;
+  }
+
+  private isFaithful(instance: object, { stored, lossyFields }: TrialCopy): boolean {
+    const json = jsonOf(instance);
+    // Internal objects without their classes can give the right JSON, and wrong results from the other methods. That is
+    // so for a single value, such as Luxon's DateTime with its zone, and for the `$__` of a Mongoose document.
+    const isSingleValue = json !== undefined && !/^[[{]/.test(json);
+    if (lossyFields.some((field) => isSingleValue || field.startsWith('$'))) return false;
+    return json === jsonOf(readPayload(stored, this.classes)[0]);
+  }
+}
+
+function shapeOf(instance: object): string {
+  const fields = Object.entries(Object.getOwnPropertyDescriptors(instance)).filter(([, { enumerable }]) => enumerable);
+  return [classNameOf(instance), ...fields.map(([key, { value }]) => `${key} ${classNameOf(value)}`)].join();
+}
+
+/** @returns undefined if it has none, as with a cycle */
+function jsonOf(value: unknown): string | undefined {
+  try {
+    return JSON.stringify(value, (_key, each: unknown) => (typeof each === 'bigint' ? String(each) : each));
+  } catch {
+    return undefined;
+  }
+}

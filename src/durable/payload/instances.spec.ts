@@ -1,0 +1,265 @@
+import { IncomingMessage } from 'node:http';
+import { Socket } from 'node:net';
+import { runInNewContext } from 'node:vm';
+import { describe, expect, it } from '@jest/globals';
+import { Exclude, Expose, instanceToPlain, Transform, Type } from 'class-transformer';
+import * as fc from 'fast-check';
+import 'reflect-metadata';
+import { HASH, LIBRARIES } from '../../../test/durable/library-values.js';
+import { OptionRules } from '../../common/options/index.js';
+import { assertCodecs } from '../codecs.option.js';
+import { PayloadClasses, type PayloadSettings, readPayload, writePayload } from './index.js';
+
+const build = (types: unknown[] = [], settings: PayloadSettings = {}) =>
+  new PayloadClasses(types, 'Ledger.book', { useToJson: true, toPlain: instanceToPlain, ...settings });
+
+function send(value: unknown, classes = build(), reader = classes) {
+  const warnings: string[] = [];
+  const warn = (warning: string, path: () => string) => warnings.push(`${path()} ${warning}`);
+  const json = JSON.stringify(writePayload([value], { classes, maxBytes: 100_000, warn }));
+  return { json, warnings, arrived: readPayload(JSON.parse(json), reader, classes.marks)[0] };
+}
+
+class Money {
+  readonly #cents: bigint;
+
+  constructor(cents: bigint) {
+    this.#cents = cents;
+  }
+
+  toJSON(): string {
+    return String(this.#cents);
+  }
+}
+const money = {
+  name: 'money',
+  type: Money,
+  encode: (each) => [each.toJSON()],
+  decode: ([text]) => new Money(BigInt(text)),
+};
+
+class User {
+  hash = HASH;
+  id = 7;
+
+  constructor(public data?: unknown) {}
+
+  toJSON(): object {
+    return { data: this.data };
+  }
+}
+
+describe.each(Object.entries(LIBRARIES))('a value of %s', (_name, { sample, read, reads }) => {
+  it('is stored without a hidden field, and no warning names an internal class', () => {
+    const { event, classes } = sample();
+    const [unlisted, listed] = [send(event), send(event, build(classes))];
+
+    expect([read(unlisted.arrived), read(listed.arrived)]).toEqual([reads, reads]);
+    expect(unlisted.json).not.toContain(HASH);
+    expect([...unlisted.warnings, ...listed.warnings].join('\n')).not.toMatch(/add (?!User)\w+ to the option/);
+  }, 60_000);
+});
+
+describe('an instance with toJSON', () => {
+  it('keeps its id, but not in its JSON', () => {
+    const { json, arrived } = send(new User(1));
+
+    expect([json, arrived.id, JSON.stringify(arrived)]).toEqual(['[{"data":1,"$id":7}]', 7, '{"data":1}']);
+  });
+
+  it('keeps a known class if the copy has the same JSON, and is checked once', () => {
+    let calls = 0;
+    class Counted extends User {
+      override toJSON(): object {
+        calls += 1;
+        return super.toJSON();
+      }
+    }
+    const classes = build([Counted]);
+    expect(() => send(new Counted('x'.repeat(100_001)), classes)).toThrow('larger than');
+    calls = 0;
+    for (const data of [1, 2n, 3]) expect(send(new Counted(data), classes).arrived).toBeInstanceOf(Counted);
+
+    expect(calls).toBe(2);
+  });
+
+  it('follows toJSON if a copy of its known class would not work', () => {
+    const texts = new WeakMap();
+    class Note {
+      toJSON(): unknown {
+        return texts.get(this);
+      }
+    }
+    const note = new Note();
+    texts.set(note, 'text');
+
+    expect(send([note, new Money(5n)], build([Note, Money])).arrived).toEqual(['text', '5']);
+  });
+
+  it('may be a plain object, or return itself', () => {
+    class Self {
+      id = 1;
+      toJSON = () => this;
+    }
+
+    expect(send([{ hash: HASH, toJSON: () => ({}) }, new Self()]).json).toBe('[[{},{"id":1}]]');
+  });
+
+  it('may be one of several listed Mongoose models, which all have one name', () => {
+    const { sample, read, reads } = LIBRARIES['Mongoose 8'];
+    const { event, classes } = sample();
+
+    expect(read(send(event, build([...sample().classes, ...classes])).arrived)).toEqual(reads);
+  });
+
+  it('gets one warning without useToJson, and none about its internals', () => {
+    const { user } = LIBRARIES['Mongoose 8'].sample().event;
+    const classes = build([], { useToJson: false });
+
+    expect(send(user.constructor.hydrate({ email: 'a', pets: null }), classes).warnings).toEqual([
+      expect.stringContaining('its toJSON is lost'),
+    ]);
+  });
+
+  it('keeps the references of any graph', () => {
+    const node = fc.record({ isUser: fc.boolean(), links: fc.array(fc.nat(), { maxLength: 3 }) });
+    const property = fc.property(
+      fc.array(node, { maxLength: 6 }),
+      fc.boolean(),
+      fc.boolean(),
+      (specs, isKnown, hasCodec) => {
+        const price = new Money(1n);
+        const nodes = specs.map(({ isUser }) => (isUser ? new User() : { data: undefined }));
+        const links = specs.map((spec) => spec.links.map((link) => link % specs.length));
+        nodes.forEach((each, index) => (each.data = [price, ...links[index].map((link) => nodes[link])]));
+        const { arrived } = send(nodes, build(isKnown ? [User] : [], { codecs: hasCodec ? [money] : [] }));
+
+        expect(arrived.map(({ data }) => data.slice(1).map((each) => arrived.indexOf(each)))).toEqual(links);
+        for (const { data } of arrived) expect(JSON.stringify(data[0])).toBe('"1"');
+      },
+    );
+    fc.assert(property, { seed: 1, numRuns: 200 });
+  });
+});
+
+describe('a field that class-transformer hides', () => {
+  it('is left out, without a call of a getter or a transformation', () => {
+    const calls: string[] = [];
+    @Exclude()
+    class Profile {
+      @Expose({ name: 'mail' }) @Transform(({ obj }) => calls.push(obj.hash)) email = 'a';
+      @Expose() @Type(() => Object, { discriminator: { property: 'kind', subTypes: [] } }) photo = 1;
+      @Expose() age = 3;
+      hash = HASH;
+
+      @Expose()
+      get label(): number {
+        return calls.push('label');
+      }
+    }
+    const { arrived, warnings } = send(new Profile());
+
+    expect([arrived, calls]).toEqual([{ email: 'a', photo: 1, age: 3 }, []]);
+    expect(warnings).toContainEqual(expect.stringContaining('args[0] arrives without the field hash'));
+  });
+
+  it('stays hidden if the instance arrives as its base class', () => {
+    class Account {
+      @Exclude() salt = 's';
+      @Exclude({ toClassOnly: true }) role = 'admin';
+    }
+    class Admin extends Account {
+      @Exclude() hash = HASH;
+    }
+    const { arrived } = send(new Admin(), build([Account]));
+
+    expect([arrived.salt, instanceToPlain(arrived)]).toEqual(['s', { role: 'admin' }]);
+  });
+});
+
+describe('a function', () => {
+  it('is left out of an object, but rejected as an item', () => {
+    expect(send({ id: 1, done: () => 1 })).toMatchObject({
+      json: '[{"id":1}]',
+      warnings: ['args[0].done is a function, and is left out; the handler cannot call done'],
+    });
+    expect(() => send([() => 1])).toThrow('args[0][0] is a function');
+  });
+
+  it.each([
+    ['a socket', () => new Socket()],
+    ['a request', () => new IncomingMessage(new Socket())],
+    ['a wrapper of a request', () => ({ request: new IncomingMessage(new Socket()), toJSON: () => ({}) })],
+  ])('is not left out of %s', (_name, create) => {
+    expect(() => send({ live: create() })).toThrow('args[0].live is a transaction, a request');
+  });
+});
+
+describe('a codec', () => {
+  const withCodec = (changes = {}) => build([], { codecs: [{ ...money, ...changes }] });
+
+  it('keeps its stored form, and serves a subclass', () => {
+    const { json, arrived, warnings } = send(new (class Tip extends Money {})(5n), withCodec());
+
+    expect([json, arrived.toJSON(), warnings]).toEqual(['[{"$class":"codec:money","value":["5"]}]', '5', []]);
+  });
+
+  it('reads the events of an earlier codec, and those from before the class had one', () => {
+    const next = build([], { codecs: [{ ...money, name: 'cents' }, money, { ...money, name: 'user', type: User }] });
+
+    expect(send(new Money(5n), withCodec(), next).arrived.toJSON()).toBe('5');
+    expect(send(new Money(5n), next).json).toContain('codec:cents');
+    expect(send(new User(1), build([User]), next).arrived).toStrictEqual(new User(1));
+  });
+
+  it.each([
+    [{ encode: () => JSON.parse('') }, 'args[0] cannot be read: the codec money has failed: Unexpected end'],
+    [{ encode: () => undefined }, 'whose encode must return data'],
+    [{ encode: (each) => ({ each }) }, 'args[0].encoded.each is in its own encoded value'],
+    [{ encode: () => new Money(1n) }, 'nested more than'],
+    [{ encode: () => Promise.reject(new Error('late')) }, 'must be synchronous'],
+    [{ decode: async () => 1 }, 'the codec money cannot decode its value: it returned a promise'],
+  ])('fails clearly (%#)', (changes, message) => {
+    expect(() => send(new Money(5n), withCodec(changes))).toThrow(message);
+  });
+
+  it('is named if the reader lacks it', () => {
+    expect(() => send(new Money(5n), withCodec(), build([Money]))).toThrow('stored with the codec money');
+  });
+
+  it.each([
+    [money, 'must be an array'],
+    [[Money], 'must be an object'],
+    [[{ ...money, name: '' }], 'codecs[0].name'],
+    [[{ ...money, type: undefined }], 'circular import'],
+    [[{ ...money, type: Object }], 'cannot be Object'],
+    [[{ ...money, decode: undefined }], 'codecs[0].decode'],
+    [[money, money], 'repeats "money"'],
+  ])('is validated (%#)', (codecs, message) => {
+    expect(() => assertCodecs(codecs, new OptionRules('MmmqModule.forRoot'))).toThrow(message);
+  });
+});
+
+describe('a class that the next build renames', () => {
+  const compiled = (name: string, field: string) =>
+    runInNewContext(`(class ${name} { constructor() { this.${field} = 1; } })`);
+
+  it.each([true, false])("is found if it is Prisma's Decimal (useToJson: %s)", (useToJson) => {
+    const [Decimal] = LIBRARIES['Prisma'].sample().classes;
+    const Earlier = Object.defineProperty(Decimal.clone(), 'name', { value: 'i' });
+    const [before, after] = [[Earlier], [compiled('i', 'other'), Decimal]].map((types) => build(types, { useToJson }));
+    const { json, arrived } = send(new Earlier('1.5'), before, after);
+
+    expect([json, String(arrived.plus(1))]).toEqual([expect.stringContaining('"$class":"i"'), '2.5']);
+    expect(String(send(new Decimal('1.5'), after, before).arrived.plus(1))).toBe('2.5');
+  });
+
+  it('is found by its members, and is never the class that has taken its name', () => {
+    const [Paid, NextPaid, Other] = [compiled('a', 'paid'), compiled('b', 'paid'), compiled('a', 'refunded')];
+    const { arrived, warnings } = send(new Paid(), build([Paid]), build([Other, NextPaid]));
+
+    expect(arrived).toBeInstanceOf(NextPaid);
+    expect(warnings).toEqual([expect.stringContaining('looks minified')]);
+    expect(() => send(new Paid(), build([Paid]), build([Other]))).toThrow('the minified class a of another build');
+  });
+});
