@@ -27,6 +27,10 @@ async function loadBeside(name: string, version: string, contents: string) {
   return { code: (await program.ended()).code, errors: program.errors };
 }
 
+it.each(['axios', 'prom-client'])('accepts any version of %s, which few features load', (name) => {
+  expect(manifest.peerDependencies[name]).toBe('*');
+});
+
 describe('an optional peer', () => {
   it.each(Object.keys(manifest.peerDependenciesMeta))('never blocks an install: %s', (name) => {
     expect(manifest.peerDependencies[name]).toBe('*');
