@@ -13,7 +13,7 @@ export const DATA_FORM_HEADER = 'ce-data-form';
 /** `value`: the content is the data. `base64`: it is a string that encodes the data. Otherwise it is a placeholder. */
 export type DataForm = 'value' | 'base64' | 'absent' | 'null';
 /** The content of an event without data, because a message must have content other than null. */
-export const PLACEHOLDER = Buffer.from('{}');
+export const PLACEHOLDER: Buffer = Buffer.from('{}');
 
 export const SPEC_VERSION = '1.0';
 export const STRUCTURED_TYPE = 'application/cloudevents+json';

@@ -10,7 +10,7 @@ export type BrokerCheck =
   | { readonly kind: 'away'; readonly reason: string };
 
 /** A message with none of the required fields. */
-export const CHECK_BODY = Buffer.from('{}');
+export const CHECK_BODY: Buffer = Buffer.from('{}');
 
 /** The broker only returns this status once the request has passed every check before validation. */
 const INVALID = 400;

@@ -378,7 +378,7 @@ describe('the package, installed from its tarball', () => {
     await writeFile(join(app, 'src/metered.ts'), METERED);
     expect(await compile(app)).toEqual([]);
     await rm(join(app, 'src/metered.ts'));
-    await rm(join(app, 'node_modules/prom-client'));
+    for (const name of ['prom-client', 'pg', '@types/pg']) await rm(join(app, 'node_modules', name));
     expect(await compile(app)).toEqual([]);
   });
 

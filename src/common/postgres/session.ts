@@ -19,6 +19,7 @@ const BACKEND = 'pg_catalog.pg_backend_pid()::pg_catalog.text AS backend';
  * name on. A pooler opens its sessions itself, and sets each client's name later.
  *
  * This is a guess. Use it only where a wrong one is harmless.
+ * @internal
  */
 export async function seemsDirect(client: ClientBase, applicationName: string): Promise<boolean> {
   const { rows } = await client.query<{ name: string }>(FIRST_NAME);
@@ -41,6 +42,7 @@ interface Prepared {
 /**
  * Runs statements with our settings, each in one round trip. Other clients may use the same server session, so the
  * settings end with each transaction.
+ * @internal
  */
 export class Sessions {
   private readonly known = new WeakSet<ClientBase>();

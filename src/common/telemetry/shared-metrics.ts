@@ -41,7 +41,7 @@ interface Marked {
  */
 export function sharedMetric<Config extends MetricConfig, Metric extends object>(
   registry: MetricsRegistry,
-  Type: new (config: NoInfer<Config> & { registers: never[] }) => Metric,
+  Type: new (config: Pick<Config, keyof Config & string> & { registers: never[] }) => Metric,
   config: Config,
 ): Metric {
   const existing = registry.getSingleMetric(config.name) as (Metric & Marked) | undefined;
