@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { runCompiler } from './compiler.js';
 
 export const REPOSITORY = join(import.meta.dirname, '../..');
 
@@ -79,6 +80,5 @@ export async function link(app: string, name: string, alias: string = name): Pro
  */
 export async function compile(app: string): Promise<readonly string[]> {
   await writeFile(join(app, 'tsconfig.json'), JSON.stringify(TSCONFIG));
-  const { stdout } = await run(process.execPath, [join(import.meta.dirname, 'compile.program.mjs')], { cwd: app });
-  return stdout.split('\n').filter((line) => /^\S/.test(line));
+  return (await runCompiler(app)).split('\n').filter((line) => /^\S/.test(line));
 }
