@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { build } from 'esbuild';
 import { nodeProcesses } from '../support/node-process.js';
 import { PostgresServer } from '../support/postgres-server.js';
+import { oneInGate } from '../support/sweep-budget.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { TestConsumer } from '../support/test-consumer.js';
 import { pack, REPOSITORY } from './installed-package.js';
@@ -16,6 +17,7 @@ import { INSTALL_TIMEOUT_MS, MAIN_OUTPUT, NestApplication, OLDER_PEERS } from '.
 const NODES = [process.execPath, process.env['MMMQ_TEST_SECOND_NODE'] ?? '']
   .filter((node) => node !== '')
   .map((node) => ({ node, version: execFileSync(node, ['-p', 'process.versions.node'], { encoding: 'utf8' }).trim() }));
+const MAJORS = [10, 11, 12];
 const TESTS_IN_APPLICATION = 24;
 const TEST_E2E = ['npm', 'run', 'test:e2e', '--', '--testTimeout=60000'];
 /** The memory limit makes Jest use workers even for quick tests. */
@@ -79,20 +81,26 @@ describe('the tarball', () => {
   });
 });
 
-describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major) => {
+describe.each(MAJORS)('an application from "nest new" of Nest %i', (major) => {
   let app: NestApplication;
 
   beforeAll(async () => {
     app = await NestApplication.install(major, join(root, `nest-${major}`), tarball, await postgres.createDatabase());
   }, INSTALL_TIMEOUT_MS);
 
-  for (const { node, version } of NODES) {
-    if (canJestRequire(major, version))
-      it(`passes a supertest test under Jest on Node ${version}`, async () => {
-        const { stderr } = await app.run(TEST_E2E, { node });
-        expect(stderr).toContain(`${TESTS_IN_APPLICATION} passed, ${TESTS_IN_APPLICATION} total`);
-      });
+  // The gate runs every case for one major, and one supertest test for each of the others.
+  const jestNodes = NODES.filter(({ version }) => canJestRequire(major, version));
+  const hasEveryCase = oneInGate(MAJORS).includes(major) || jestNodes.length === 0;
 
+  for (const { node, version } of hasEveryCase ? jestNodes : oneInGate(jestNodes))
+    it(`passes a supertest test under Jest on Node ${version}`, async () => {
+      const { stderr } = await app.run(TEST_E2E, { node });
+      expect(stderr).toContain(`${TESTS_IN_APPLICATION} passed, ${TESTS_IN_APPLICATION} total`);
+    });
+
+  if (!hasEveryCase) return;
+
+  for (const { node, version } of NODES) {
     it(`stores and delivers a message with the mmmq command on Node ${version}`, async () => {
       const consumer = await TestConsumer.start();
       try {

@@ -6,9 +6,16 @@
 /** The gate sets and prints `MMMQ_SWEEP_SEED`. `MMMQ_CRASH_SEED` also seeds the property tests. */
 export const SWEEP_SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? process.env['MMMQ_SWEEP_SEED'] ?? 1);
 
+const IS_LIMITED = process.env['MMMQ_LIMIT_SWEEPS'] === '1';
+
+/** One of the cases in the gate, and all of them in a whole lane. */
+export function oneInGate<Case>(cases: readonly Case[]): readonly Case[] {
+  return cases.filter((_, index) => !IS_LIMITED || index === SWEEP_SEED % cases.length);
+}
+
 /** How long a sweep may go on starting new cases: `gateMs` in the gate, and without a limit in a whole lane. */
 export function sweepLimitMs(gateMs: number): number {
-  return process.env['MMMQ_LIMIT_SWEEPS'] === '1' ? gateMs : Infinity;
+  return IS_LIMITED ? gateMs : Infinity;
 }
 
 /** Yields the cases until the limit has passed, and always the first. */
