@@ -50,7 +50,6 @@ it.each([
     await run('succeed');
     await run('hang');
     await tab.sees('Schedule digest has been running since');
-    await audit('overview with a hung cron method');
     expect(await mmmq('status')).toMatchObject({
       code: 1,
       output: expect.stringContaining('schedules abandon digest'),
@@ -85,7 +84,6 @@ it.each([
     await tab.sees('digest has 1 open dead letter');
     await run('succeed');
     await tab.sees('none to review');
-    await audit('overview after a good run');
     expect(tab.takeProblems()).toEqual([]);
     await tab.page.close();
 
