@@ -87,8 +87,9 @@ export interface Engine {
   /**
    * The checkpoints of all dispatchers, defined or not, in one topic or in all, including every commit that any node
    * has finished, also with {@link Claim.commitUnsynced}. The file engine reads no disk for it.
+   * @param withState also reads the states in the one topic, which may need the disk
    */
-  checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]>;
+  checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]>;
   /** Durably removes a dispatcher's checkpoints in one topic or in all. It must hold no claim there. Idempotent. */
   forget(dispatcher: string, topic?: string): Promise<void>;
   /** The space left for messages, or undefined if the engine cannot tell. */
@@ -317,4 +318,6 @@ export interface StoredCheckpoint {
   readonly nextOffset: number;
   /** Set if the checkpoint is empty or unreadable. `nextOffset` is then the log's `firstOffset`. */
   readonly isInvalid?: true;
+  /** Null if it has none. Absent unless it was asked for, and if a directory's owner is older than 0.7.0. */
+  readonly state?: Buffer | null;
 }

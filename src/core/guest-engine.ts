@@ -79,8 +79,8 @@ export class GuestEngine implements Engine {
     return this.inner.nodes();
   }
 
-  checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
-    return this.inner.checkpoints(topic);
+  checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]> {
+    return this.inner.checkpoints(topic, withState);
   }
 
   forget(dispatcher: string, topic?: string): Promise<void> {

@@ -266,6 +266,7 @@ export function describeEngine(subject: EngineUnderTest): void {
         const claim = await claimOn(engine);
         for (const fill of [1, 2, 3]) await claim.commit({ nextOffset: 4, state: Buffer.alloc(bytes, fill) });
         await restart();
+        expect((await engine.checkpoints('t', true)).map(({ state }) => state)).toEqual([Buffer.alloc(bytes, 3)]);
         expect(await (await claimOn(engine)).load()).toEqual({ nextOffset: 4, state: Buffer.alloc(bytes, 3) });
       });
 

@@ -185,8 +185,8 @@ export class DirectoryEngine implements Engine {
     return this.#node.call('nodes');
   }
 
-  checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
-    return this.#node.call('checkpoints', topic);
+  checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]> {
+    return this.#node.call('checkpoints', topic, withState);
   }
 
   forget(dispatcher: string, topic?: string): Promise<void> {

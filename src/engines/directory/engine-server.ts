@@ -275,7 +275,7 @@ export class EngineServer {
       commitUnfenced: async (name, dispatcher, nextOffset) => this.#log(name).file.commit(dispatcher, nextOffset),
       put: async (key, json, options) => engine.control.put(key, json && JSON.parse(json), options),
       nodes: async () => [...this.#nodes, ...this.#survivors.all].map((each) => this.#describe(each, each === node)),
-      checkpoints: (topic) => engine.checkpoints(topic),
+      checkpoints: (topic, withState) => engine.checkpoints(topic, withState),
       forget: (dispatcher, topic) => engine.forget(dispatcher, topic),
       freeBytes: () => engine.freeBytes(),
       problems: () => engine.problems(),

@@ -85,7 +85,8 @@ export interface EngineCalls {
   commitUnfenced(name: string, dispatcher: string, nextOffset: number): Promise<void>;
   put(key: string, json: string | undefined, options?: PutOptions): Promise<number>;
   nodes(): Promise<readonly EngineNode[]>;
-  checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]>;
+  /** An older owner ignores `withState`. */
+  checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]>;
   forget(dispatcher: string, topic?: string): Promise<void>;
   freeBytes(): Promise<number | undefined>;
   problems(): Promise<readonly EngineProblem[]>;

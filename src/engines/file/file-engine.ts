@@ -263,7 +263,8 @@ export class FileEngine implements Engine {
     ];
   }
 
-  async checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
+  async checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]> {
+    if (topic !== undefined && withState === true) return this.topics.get(topic)?.checkpoints.withStates() ?? [];
     if (topic !== undefined) return this.topics.get(topic)?.checkpoints.stored ?? [];
     return [...this.topics.values()].flatMap((log) => log.checkpoints.stored);
   }

@@ -144,8 +144,8 @@ export class KafkaEngine implements Engine {
     return this.refreshes.run();
   }
 
-  checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
-    return this.parts.checkpoints.list(topic);
+  checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]> {
+    return this.parts.checkpoints.list(topic, withState);
   }
 
   forget(dispatcher: string, topic?: string): Promise<void> {

@@ -184,12 +184,17 @@ export class MemoryEngine implements Engine {
       }));
   }
 
-  async checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
+  async checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]> {
     if (this.faults.checkpoints !== undefined) await this.faults.checkpoints();
     return this.sortedLogs()
       .filter((log) => topic === undefined || log.topic === topic)
       .flatMap((log) =>
-        Array.from(log.positions, ([dispatcher, nextOffset]) => ({ dispatcher, topic: log.topic, nextOffset })),
+        Array.from(log.positions, ([dispatcher, nextOffset]) => ({
+          dispatcher,
+          topic: log.topic,
+          nextOffset,
+          ...(withState === true && { state: this.cluster.data.get(log.topic)?.states.get(dispatcher) ?? null }),
+        })),
       );
   }
 

@@ -183,19 +183,21 @@ export class PostgresEngine implements Engine {
     });
   }
 
-  async checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
+  async checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]> {
     // Retention deletes up to the checkpoints of a topic, so a crash before its trim must not take them back.
-    const awaitsSync = topic !== undefined && this.database.options.isReadOnly !== true;
+    const awaitsSync = topic !== undefined && withState !== true && this.database.options.isReadOnly !== true;
     const rows = await this.database.query(
-      `SELECT name, (SELECT name FROM topics WHERE id = topic_id), next_offset, ${awaitsSync ? AWAIT_SYNC : 'NULL'}
+      `SELECT name, (SELECT name FROM topics WHERE id = topic_id), next_offset, ${awaitsSync ? AWAIT_SYNC : 'NULL'},
+        ${withState === true ? "encode(state, 'hex')" : 'NULL'}
       FROM claims WHERE next_offset IS NOT NULL
       ${topic === undefined ? '' : 'AND topic_id = (SELECT id FROM topics WHERE name = $1)'}`,
       topic === undefined ? [] : [topic],
     );
-    const found = rows.map(([dispatcher, name, offset]) => ({
+    const found = rows.map(([dispatcher, name, offset, , state]) => ({
       dispatcher: dispatcher as string,
       topic: name as string,
       nextOffset: Number(offset),
+      ...(withState === true && { state: typeof state === 'string' ? Buffer.from(state, 'hex') : null }),
     }));
     // Callers compare a checkpoint with the end of its log.
     if (found.some((each) => each.nextOffset > (this.feed.logs.get(each.topic)?.nextOffset ?? -1)))

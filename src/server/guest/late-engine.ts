@@ -115,8 +115,8 @@ export class LateEngine implements Engine {
     return nodes;
   }
 
-  async checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
-    return (await this.whenNeeded())?.checkpoints(topic) ?? [];
+  async checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]> {
+    return (await this.whenNeeded())?.checkpoints(topic, withState) ?? [];
   }
 
   async forget(dispatcher: string, topic?: string): Promise<void> {

@@ -61,6 +61,20 @@ export class TopicCheckpoints {
     );
   }
 
+  /** Unlike {@link load}, it creates and repairs no checkpoint. */
+  withStates(): Promise<StoredCheckpoint[]> {
+    const read = async (stored: StoredCheckpoint): Promise<StoredCheckpoint> => {
+      const nextOffset = this.known.get(stored.dispatcher)?.offset;
+      if (nextOffset === undefined || !this.hasState(stored.dispatcher)) return { ...stored, state: null };
+      return { ...stored, nextOffset, state: (await this.stateFileOf(stored.dispatcher)).stateAt(nextOffset) ?? null };
+    };
+    return Promise.all(
+      this.stored.map((each) =>
+        this.hasState(each.dispatcher) ? this.inOrder(each.dispatcher, () => read(each)) : read(each),
+      ),
+    );
+  }
+
   has(dispatcher: string): boolean {
     return this.known.has(dispatcher) || this.hasState(dispatcher);
   }

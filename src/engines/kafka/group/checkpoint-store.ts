@@ -91,14 +91,19 @@ export class CheckpointStore {
     await this.control.put({ key: checkpointKey(dispatcher, log.topic), value });
   }
 
-  async list(topic?: string): Promise<StoredCheckpoint[]> {
+  async list(topic?: string, withState?: boolean): Promise<StoredCheckpoint[]> {
     await this.control.refresh();
     const owners = this.ownersOf(CHECKPOINT_PREFIX).filter((owner) => topic === undefined || owner.topic === topic);
     const dispatchers = new Set(owners.map(({ dispatcher }) => dispatcher));
     const lists = Array.from(dispatchers, async (dispatcher) => {
       const topics = owners.filter((owner) => owner.dispatcher === dispatcher).map((owner) => owner.topic);
       const current = await this.currentOf(dispatcher, topics);
-      return Array.from(current, ([name, { nextOffset }]) => ({ dispatcher, topic: name, nextOffset }));
+      return Array.from(current, ([name, entry]) => ({
+        dispatcher,
+        topic: name,
+        nextOffset: entry.nextOffset,
+        ...(withState === true && { state: checkpointOf(entry).state ?? null }),
+      }));
     });
     return (await Promise.all(lists)).flat();
   }
