@@ -17,7 +17,7 @@ import { MeteredClient } from './metered-client.js';
 import type { Directives } from './directives.js';
 import { Pacer } from './pacer.js';
 import { Permits, type Share } from './permits.js';
-import type { SlowCalls } from './running-requests.js';
+import type { LiveCall, SlowCalls } from './running-requests.js';
 import { isolationMsOf } from './retries/crash-rules.js';
 import { postSafely } from './sender.js';
 import { addCounters, newCounters, type WorkerCounters } from './subscription.js';
@@ -101,6 +101,10 @@ export class DispatcherRun {
 
   get inFlight(): number {
     return this.group.activity.requests.count;
+  }
+
+  get liveCalls(): readonly LiveCall[] {
+    return this.group.activity.requests.liveCalls;
   }
 
   get slowCalls(): SlowCalls {

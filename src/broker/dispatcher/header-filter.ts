@@ -13,8 +13,10 @@ export class HeaderFilter {
 
   /** An entry without a payload is not excluded, so that it is still reported as corrupt. */
   excludes(payload: Buffer | undefined): boolean {
-    if (payload === undefined) return false;
-    const headers = readStored(payload)?.headers;
+    return payload !== undefined && this.excludesHeaders(readStored(payload)?.headers);
+  }
+
+  excludesHeaders(headers: ReadonlyMap<string, string> | undefined): boolean {
     return this.wanted.some(([name, values]) => {
       const value = headers?.get(name);
       return value === undefined || !values.has(value);

@@ -34,6 +34,11 @@ export {
   type LiveDispatcher,
 } from './control/index.js';
 export { writeDeadLetter } from './dead-letter.writer.js';
+export { expiresAtOf } from './expiry.js';
+export { type HandledEvent, reportedEvents, reportEvents } from './handled-events.js';
+export { HeaderFilter } from './header-filter.js';
+export { finishedBy, type IsFinished } from './lanes/finished-messages.js';
+export type { RetryNote } from './retries/retry-record.js';
 export { reasonSuffix } from './failed-attempt.js';
 export { DISPATCHER_PROVIDERS } from './dispatcher.providers.js';
 export { DispatcherGroup } from './dispatcher-group.js';

@@ -13,6 +13,9 @@ export interface OverdueCall {
   readonly startedAt: number;
 }
 
+/** The messages of a delivery in flight that is no redrive or replay. */
+export type LiveCall = readonly [topic: string, offset: number, count: number];
+
 export interface SlowCalls {
   /** Oldest first. */
   readonly overdue: readonly OverdueCall[];
@@ -38,6 +41,16 @@ export class RunningRequests {
     return this.running.size;
   }
 
+  get liveCalls(): readonly LiveCall[] {
+    return Array.from(this.running, ({ request }) => request.headers)
+      .filter(isLive)
+      .map((headers) => [
+        headers['mmmq-topic'] ?? '',
+        Number(headers['mmmq-offset']),
+        Number(headers['mmmq-count'] ?? 1),
+      ]);
+  }
+
   add(request: ConsumerRequest, startMs: number): RunningRequest {
     const entry = { request, startMs, described: undefined };
     this.running.add(entry);
@@ -58,11 +71,15 @@ export class RunningRequests {
       const runMs = nowMs - entry.startMs;
       // All requests of a dispatcher have the same timeout.
       if (runMs <= timeoutMs) break;
-      if ('mmmq-redrive' in headers || 'mmmq-replay' in headers) continue;
+      if (!isLive(headers)) continue;
       calls.push((entry.described ??= callOf(headers, Math.round(clock.now() - runMs))));
     }
     return { overdue: calls, abandoned: this.abandoned };
   }
+}
+
+function isLive(headers: ConsumerRequest['headers']): boolean {
+  return !('mmmq-redrive' in headers || 'mmmq-replay' in headers);
 }
 
 function callOf(headers: ConsumerRequest['headers'], startedAt: number): OverdueCall {

@@ -1,5 +1,11 @@
 export { AuditService } from './audit/audit.service.js';
-export { DeadLettersService } from './dead-letters/index.js';
+export {
+  type DeadLetterLog,
+  DeadLetterLogs,
+  MAX_SCAN_BYTES,
+  lettersDeletedUntil,
+  DeadLettersService,
+} from './dead-letters/index.js';
 export { dispatcherSettingsOf, DispatchersService } from './dispatchers/index.js';
 export { TASKS_ROLE, TasksService } from './tasks/index.js';
 export { MANAGEMENT_SERVICES } from './management.providers.js';
@@ -22,6 +28,7 @@ export {
   type Field,
 } from './request-checks.js';
 export { RetentionService } from './retention/retention.service.js';
+export { existingTopic } from './topics/existing-topic.js';
 export { TopicsService } from './topics/topics.service.js';
 export { Role } from './role.js';
 export { storeFlagsOf, type Unhandled, unhandledLogOf, type UnhandledSource } from './unhandled-log.js';

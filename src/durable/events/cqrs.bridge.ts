@@ -7,6 +7,7 @@ import { ContextIdFactory, DiscoveryService } from '@nestjs/core';
 import type { Observable } from 'rxjs';
 import { ignore } from '../../common/async/index.js';
 import { distinctProvidedObjects } from '../../consumer/index.js';
+import { NodeReports, reportEvents } from '../../broker/dispatcher/index.js';
 import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
 import type { EventsHandlerDeclaration } from './event.decorators.js';
@@ -45,6 +46,10 @@ export function connect(handlers: readonly DurableHandler<EventsHandlerDeclarati
   const isBus = (prototype: object): boolean => BUS_METHODS.every((method) => method in prototype);
   for (const { instance } of distinctProvidedObjects(new DiscoveryService(host.modules), isBus))
     if (instance !== undefined) new BusBridge(instance as unknown as EventBus, subscriptions).attach();
+  const handled = subscriptions.flatMap(({ declaration: { name, events } }) =>
+    events.map((type) => ({ dispatcher: name, event: type.name })),
+  );
+  reportEvents(host.get(NodeReports), 'cqrs', handled);
 }
 
 /** It wraps the bus and not its publisher, which the application may replace at any time. */

@@ -1,4 +1,5 @@
 import { EventEmitter2 } from '@nestjs/event-emitter';
+import { type HandledEvent, NodeReports, reportEvents } from '../../broker/dispatcher/index.js';
 import { ignore } from '../../common/async/index.js';
 import { distinctObjects } from '../../common/injection/index.js';
 import { modulesWith, providersOf } from '../../common/lifecycle/index.js';
@@ -22,6 +23,8 @@ export function connect(handlers: readonly DurableHandler<OnEventDeclaration>[],
   const emitters = [...distinctObjects(provided)].filter((emitter) => emitter instanceof EventEmitter2);
   const subscriptions = HandlerTopic.subscriptionsOf(handlers, host, sourceOf(emitters, host));
   for (const emitter of emitters) new EmitterBridge(emitter, subscriptions).attach();
+  const events = subscriptions.map(({ declaration }) => handledEventOf(declaration, emitters[0]));
+  reportEvents(host.get(NodeReports), 'emitter', events);
 }
 
 function sourceOf(emitters: readonly EventEmitter2[], { modules }: HandlerHost): EventSource {
@@ -36,6 +39,15 @@ function sourceOf(emitters: readonly EventEmitter2[], { modules }: HandlerHost):
     beforeCall: (event) => {
       for (const emitter of emitters) Reflect.set(emitter, 'event', event);
     },
+  };
+}
+
+function handledEventOf({ name, event }: OnEventDeclaration, emitter: unknown): HandledEvent {
+  const { wildcard, delimiter = '.' } = (emitter ?? {}) as { wildcard?: boolean; delimiter?: string };
+  return {
+    dispatcher: name,
+    event: [event].flat().map(String).join(delimiter),
+    ...(wildcard === true && { delimiter }),
   };
 }
 

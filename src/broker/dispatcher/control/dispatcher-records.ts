@@ -9,6 +9,7 @@ import {
 import type { DispatcherDefinition } from '../../settings/index.js';
 import type { Move, Directives } from '../directives.js';
 import { matcherOf } from './pattern-matcher.js';
+import { NOTHING_SKIPPED, skippedAfterMove, type SkippedRanges, unknownUntilNow } from './skipped-ranges.js';
 import type { StoredSecrets } from './stored-secrets.js';
 
 /** Keeps a record far below the size limit of a message, even with the longest topic names. */
@@ -27,6 +28,7 @@ interface DefinitionRecord {
   readonly definition: DispatcherDefinition;
   /** The move to the start position. It is named here so that one put creates the dispatcher and its start. */
   readonly moveId?: string | undefined;
+  readonly skipped?: SkippedRanges | undefined;
   readonly secrets?: StoredSecrets | undefined;
 }
 
@@ -58,8 +60,9 @@ type Offsets = ReadonlyMap<string, number>;
  * | `dispatcher/<name>` | The definition of a run-time dispatcher, and its {@link StoredSecrets}. |
  * | `declared/<name>` | The {@link Declaration} of any other dispatcher. |
  * | `webhook-ids/<name>` | The messages that keep an id without a digest. `WebhookDigests` writes it. |
+ * | `drops/<name>` | It has had a filter or `expired: drop`. Only the outcome of a message depends on it. |
  * | `pause/<name>` | It is paused. |
- * | `move/<name>` | The id of its latest move. It stays, and so records that `start` has been applied. |
+ * | `move/<name>` | The id of its latest move, and {@link SkippedRanges}. It stays, so `start` applies once. |
  * | `move-part/<name>/<id>/<n>` | The move's offsets. They are written before the id, and deleted once committed. |
  * | `skip/<name>/<topic>` | The offset to skip. Deleted once the checkpoint has passed it. |
  * | `retry/<name>` | Each put ends the backoffs on every node. |
@@ -171,6 +174,26 @@ export class DispatcherRecords {
     return this.moveIdOf(name) !== undefined;
   }
 
+  skippedBy(name: string): SkippedRanges {
+    return this.recordedSkips(name) ?? unknownUntilNow();
+  }
+
+  /** A version before 0.7.0 did not record what a move skipped. This keeps later messages free of that doubt. */
+  async dateUnrecordedMove(name: string): Promise<void> {
+    if (this.recordedSkips(name) !== undefined) return;
+    const key = `move/${name}`;
+    const options = { ifVersion: this.store.get(key)?.version ?? 0, isOptional: true };
+    await this.store.put(key, { id: this.moveIdOf(name), skipped: unknownUntilNow() }, options);
+  }
+
+  mayDrop(name: string): boolean {
+    return this.store.get(`drops/${name}`) !== undefined;
+  }
+
+  async noteDrops(name: string): Promise<void> {
+    if (!this.mayDrop(name)) await this.store.put(`drops/${name}`, true, { isOptional: true });
+  }
+
   isPaused(name: string): boolean {
     return this.pauseVersionOf(name) !== undefined;
   }
@@ -215,8 +238,10 @@ export class DispatcherRecords {
     // These may instead belong to another node's create, so only the winner deletes them.
     const parts = leftovers.filter((each) => each.startsWith('move-part/'));
     await this.delete(leftovers.filter((each) => !each.startsWith('move-part/')));
+    // The start position of the earlier dispatcher went with its definition.
+    const skipped = start === undefined ? unknownUntilNow() : skippedAfterMove(NOTHING_SKIPPED, start, () => 0);
     const put = (moveId?: string): Promise<number> =>
-      this.store.put(key, { definition, moveId, secrets } satisfies DefinitionRecord, { ifVersion: 0 });
+      this.store.put(key, { definition, moveId, skipped, secrets } satisfies DefinitionRecord, { ifVersion: 0 });
     await (start === undefined || start.size === 0 ? put() : this.withParts(name, start, put));
     await this.delete(parts);
   }
@@ -225,9 +250,13 @@ export class DispatcherRecords {
   async change(definition: DispatcherDefinition, ifVersion: number, secrets?: StoredSecrets): Promise<void> {
     const key = `dispatcher/${definition.name}`;
     const previous = this.store.get(key)?.value as DefinitionRecord | undefined;
-    await this.store.put(key, { definition, moveId: previous?.moveId, secrets } satisfies DefinitionRecord, {
-      ifVersion,
-    });
+    await this.store.put(
+      key,
+      { definition, moveId: previous?.moveId, skipped: previous?.skipped, secrets } satisfies DefinitionRecord,
+      {
+        ifVersion,
+      },
+    );
   }
 
   /** The definition goes first, so that a crash cannot resume the dispatcher. */
@@ -255,10 +284,10 @@ export class DispatcherRecords {
   }
 
   /** Records a move atomically. It takes over the other topics of an unfinished one. */
-  async requestMove(name: string, offsets: Offsets): Promise<void> {
+  async requestMove(name: string, offsets: Offsets, checkpoints?: Offsets): Promise<void> {
     // After a move backwards, an old skip would apply again.
     await this.delete(Array.from(offsets.keys(), (topic) => `skip/${name}/${topic}`));
-    await this.replaceMove(name, new Map([...(this.moveOf(name)?.offsets ?? []), ...offsets]));
+    await this.replaceMove(name, new Map([...(this.moveOf(name)?.offsets ?? []), ...offsets]), checkpoints);
   }
 
   /** Records the first move of a dispatcher, unless another node has. */
@@ -314,6 +343,12 @@ export class DispatcherRecords {
     await this.delete([`forget/${name}`]);
   }
 
+  private recordedSkips(name: string): SkippedRanges | undefined {
+    const entry = this.store.get(`move/${name}`) ?? this.store.get(`dispatcher/${name}`);
+    const { skipped } = (entry?.value ?? {}) as Pick<DefinitionRecord, 'skipped'>;
+    return skipped ?? (this.hasMoved(name) ? undefined : NOTHING_SKIPPED);
+  }
+
   private moveIdOf(name: string): string | undefined {
     const latest = this.store.get(`move/${name}`)?.value as { id: string } | undefined;
     return latest?.id ?? (this.store.get(`dispatcher/${name}`)?.value as DefinitionRecord | undefined)?.moveId;
@@ -328,11 +363,14 @@ export class DispatcherRecords {
     return { id, offsets: new Map(parts.flatMap(({ value }) => value as [string, number][])) };
   }
 
-  private async replaceMove(name: string, offsets: Offsets): Promise<void> {
+  private async replaceMove(name: string, offsets: Offsets, checkpoints?: Offsets): Promise<void> {
     const key = `move/${name}`;
     const ifVersion = this.store.get(key)?.version ?? 0;
     const obsolete = this.keysBelow(`move-part/${name}/`);
-    await this.withParts(name, offsets, (id) => this.store.put(key, { id }, { ifVersion }));
+    const unfinished = this.moveOf(name)?.offsets;
+    const positionIn = (topic: string): number => unfinished?.get(topic) ?? checkpoints?.get(topic) ?? 0;
+    const skipped = skippedAfterMove(this.skippedBy(name), offsets, positionIn);
+    await this.withParts(name, offsets, (id) => this.store.put(key, { id, skipped }, { ifVersion }));
     await this.delete(obsolete);
   }
 
@@ -354,7 +392,7 @@ export class DispatcherRecords {
 
   /** All existing keys of the dispatcher, except `forget`. */
   private keysOf(name: string): readonly string[] {
-    const single = ['dispatcher', 'declared', 'pause', 'move', 'retry'].map((kind) => `${kind}/${name}`);
+    const single = ['dispatcher', 'declared', 'drops', 'pause', 'move', 'retry'].map((kind) => `${kind}/${name}`);
     return [
       ...single.filter((key) => this.store.get(key) !== undefined),
       ...this.keysBelow(`move-part/${name}/`),

@@ -1,6 +1,6 @@
 import type { Dispatcher } from '../dispatcher.js';
 import type { DispatcherRun } from '../dispatcher-run.js';
-import type { OverdueCall } from '../running-requests.js';
+import type { LiveCall, OverdueCall } from '../running-requests.js';
 import type { Problem, WorkerCounters, WorkerStatus } from '../subscription.js';
 import type { DispatcherRecords } from './dispatcher-records.js';
 import type { NodeReports } from './node-reports.js';
@@ -10,6 +10,7 @@ const SECTION = 'dispatchers';
 const MAX_STATUS_CHARACTERS = 64 * 1024;
 /** Beyond that, for one message of each further dispatcher. One outage can fail all handlers of an application. */
 const RESERVE_CHARACTERS = 64 * 1024;
+const MAX_CALL_CHARACTERS = 16 * 1024;
 const MAX_STUCK = 20;
 
 /** What one node knows about one dispatcher. */
@@ -31,6 +32,8 @@ export interface DispatcherReport {
   readonly abandoned?: number | undefined;
   /** The messages that have failed and will be retried. */
   readonly waiting?: number | undefined;
+  /** Absent if they do not all fit, and before 0.7.0. */
+  readonly calls?: readonly LiveCall[] | undefined;
 }
 
 /** One dispatcher on all nodes. */
@@ -39,6 +42,7 @@ export interface ClusterView {
   readonly owners: ReadonlyMap<string, string>;
   /** Of the other nodes. They are up to about a second old. */
   readonly reports: readonly DispatcherReport[];
+  readonly byNode: ReadonlyMap<string, DispatcherReport>;
   /** By topic, from the report of the node that delivers it. */
   readonly statuses: ReadonlyMap<string, WorkerStatus>;
 }
@@ -53,6 +57,7 @@ interface NodeCounters {
 interface PartialView {
   readonly owners: Map<string, string>;
   readonly reports: DispatcherReport[];
+  readonly byNode: Map<string, DispatcherReport>;
   readonly statuses: Map<string, WorkerStatus>;
 }
 
@@ -67,7 +72,10 @@ export class DispatcherReports {
   ) {
     reports.add(SECTION, () => {
       const budget = { characters: MAX_STATUS_CHARACTERS };
-      return dispatchers().flatMap(({ name, currentRun: run }) => (run ? [this.reportOf(name, run, budget)] : []));
+      const callBudget = { characters: MAX_CALL_CHARACTERS };
+      return dispatchers().flatMap(({ name, currentRun: run }) =>
+        run ? [{ ...this.reportOf(name, run, budget), calls: callsWithin(run, callBudget) }] : [],
+      );
     });
   }
 
@@ -94,15 +102,16 @@ export class DispatcherReports {
   async views(): Promise<ReadonlyMap<string, ClusterView>> {
     const views = new Map<string, PartialView>();
     const viewOf = (name: string): PartialView => {
-      const view = views.get(name) ?? { owners: new Map(), reports: [], statuses: new Map() };
+      const view = views.get(name) ?? { owners: new Map(), reports: [], byNode: new Map(), statuses: new Map() };
       views.set(name, view);
       return view;
     };
     for (const { node, section = [] } of await this.reports.nodes<readonly DispatcherReport[]>(SECTION)) {
       for (const { dispatcher, topic } of node.claims) viewOf(dispatcher).owners.set(topic, node.id);
       for (const report of section) {
-        const { owners, reports, statuses } = viewOf(report.name);
+        const { owners, reports, byNode, statuses } = viewOf(report.name);
         reports.push(report);
+        byNode.set(node.id, report);
         for (const [topic, status] of report.statuses) if (owners.get(topic) === node.id) statuses.set(topic, status);
       }
     }
@@ -154,6 +163,13 @@ export class DispatcherReports {
     const slow = { overdue, overdueCount: calls.length, abandoned, waiting };
     return { name, pausedAt: this.pausedAt.get(run), moved, inFlight, counters, statuses, unlistedStuck, ...slow };
   }
+}
+
+function callsWithin({ liveCalls }: DispatcherRun, budget: { characters: number }): readonly LiveCall[] | undefined {
+  const { length } = JSON.stringify(liveCalls);
+  if (length > budget.characters) return undefined;
+  budget.characters -= length;
+  return liveCalls;
 }
 
 /** The number of a topic's messages that have failed and will be retried. */

@@ -128,6 +128,7 @@ export class DispatcherSupervisor {
       await logIfNewListener(each, this.topicQueues.topicQueues(), this.engine).catch(() => undefined);
     const names = (): string[] => [...declared.map((dispatcher) => dispatcher.name), ...records.definedNames];
     for (const name of names()) await this.limitMove(name);
+    if (!this.isGuest) await this.recordForOutcomes(declared, names());
     const syncLater = (name: string): void =>
       void this.sync(name).catch((error: unknown) => this.logFailure(name, error));
     const subscriptions = [
@@ -207,6 +208,15 @@ export class DispatcherSupervisor {
       ...Array.from(this.runTime.values(), stopRunTime),
     ]);
     await this.retries.stop();
+  }
+
+  /** Never throws, because no delivery depends on these records. */
+  private async recordForOutcomes(declared: readonly Dispatcher[], names: readonly string[]): Promise<void> {
+    const dropping = declared.filter(({ definedAs }) => definedAs.filter !== undefined || definedAs.expired === 'drop');
+    await Promise.allSettled([
+      ...dropping.map(({ name }) => this.records.noteDrops(name)),
+      ...names.map((name) => this.records.dateUnrecordedMove(name)),
+    ]);
   }
 
   private async recordStart(settings: DispatcherSettings): Promise<void> {

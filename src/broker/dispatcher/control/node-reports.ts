@@ -149,6 +149,12 @@ export class NodeReports {
       .sort((a, b) => (a.node < b.node ? -1 : 1));
   }
 
+  /** The sections of this node and of {@link others}. */
+  everywhere<Section>(section: string): readonly Section[] {
+    const own = this.sections.get(section)?.() as Section | undefined;
+    return [own, ...this.others<Section>(section).map((each) => each.section)].filter((each) => each !== undefined);
+  }
+
   /** The id of the other node that had the role at the last look. */
   otherHolderOf(role: string): string | undefined {
     return this.lastLook.others.find(({ roles }) => roles.includes(role))?.id;

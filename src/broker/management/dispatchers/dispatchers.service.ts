@@ -245,7 +245,11 @@ export class DispatchersService implements OnModuleDestroy {
       const dispatcher = this.dispatcherOf(name);
       if (!this.records.isPaused(name))
         throw new OperationError(409, `dispatcher ${name} is running: pause it before a seek`);
-      await this.trimLock.run(async () => this.records.requestMove(name, await this.offsetsOf(dispatcher, request)));
+      const own = (await this.engine.checkpoints()).filter((checkpoint) => checkpoint.dispatcher === name);
+      const checkpoints = new Map(own.map(({ topic, nextOffset }) => [topic, nextOffset]));
+      await this.trimLock.run(async () =>
+        this.records.requestMove(name, await this.offsetsOf(dispatcher, request), checkpoints),
+      );
     });
     await this.assertCarriedOut(name, 'seek', ({ move }) => move === undefined);
   }

@@ -21,6 +21,7 @@ import {
 import { DispatcherDirectory, NodeReports } from '../../dispatcher/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../../settings/index.js';
 import { type TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
+import { trimNotingLetters } from '../dead-letters/index.js';
 import { Role } from '../role.js';
 import { existingTopic } from '../topics/existing-topic.js';
 import { ClusterPolicies, type TopicPolicy } from './cluster-policies.js';
@@ -324,7 +325,7 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     const { topic, firstOffset } = topicQueue;
     if (offset <= firstOffset && !this.unfinished.has(topic)) return NOTHING;
     this.unfinished.add(topic);
-    const bytes = await topicQueue.trim(offset);
+    const bytes = await trimNotingLetters(this.engine.control, topicQueue, offset);
     this.unfinished.delete(topic);
     const messages = topicQueue.firstOffset - firstOffset;
     const overtaken = holders.filter((holder) => holder.offset < topicQueue.firstOffset);

@@ -1,0 +1,24 @@
+import type { NodeReports } from './control/index.js';
+
+const SOURCES = ['emitter', 'cqrs'] as const;
+
+/** An event of a durable handler. Its topic has the handler's name, so only the application knows the event. */
+export interface HandledEvent {
+  readonly dispatcher: string;
+  readonly event: string;
+  /** Set if the event may have wildcards. */
+  readonly delimiter?: string | undefined;
+}
+
+export function reportEvents(
+  reports: NodeReports,
+  source: (typeof SOURCES)[number],
+  events: readonly HandledEvent[],
+): void {
+  reports.add(`events/${source}`, () => events);
+}
+
+/** Those of all live nodes. */
+export function reportedEvents(reports: NodeReports): readonly HandledEvent[] {
+  return SOURCES.flatMap((source) => reports.everywhere<HandledEvent[]>(`events/${source}`).flat());
+}
