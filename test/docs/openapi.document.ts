@@ -13,6 +13,18 @@ const ROUTES = [
   ['GET /nodes', 'read', 'List the live nodes and their work', { query: 'PageQuery', response: 'NodeView[]' }],
   ['GET /audit', 'admin', 'List the audit log, newest first', { query: 'PageQuery', response: 'AuditEntry[]' }],
   ['POST /retention/run', 'admin', 'Apply the retention policies now', { body: 'Empty', response: 'TrimResult' }],
+  [
+    'POST /search',
+    'read',
+    'Search messages, delayed messages, dead letters and jobs',
+    { body: 'SearchRequest', response: 'SearchStep' },
+  ],
+  [
+    'GET /search/handlers',
+    'read',
+    'Find the handlers of an event',
+    { query: 'HandlersQuery', response: 'FoundHandlers' },
+  ],
   ['GET /topics', 'read', 'List topics by name', { query: 'TopicQuery', response: 'TopicView[]' }],
   ['GET /topics/{topic}', 'read', 'Describe a topic', { response: 'TopicDetail' }],
   [
@@ -22,6 +34,12 @@ const ROUTES = [
     { query: 'MessageQuery', response: 'MessageView[]' },
   ],
   ['GET /topics/{topic}/messages/{offset}', 'read', 'Read one message', { response: 'MessageView' }],
+  [
+    'GET /topics/{topic}/messages/{offset}/outcomes',
+    'read',
+    'Tell what each dispatcher has done with a message',
+    { response: 'MessageOutcomes' },
+  ],
   [
     'POST /topics/{topic}/purge',
     'admin',

@@ -131,6 +131,9 @@ describe('the admin API', () => {
   it('takes an operator through every route, and responds as documented', async () => {
     await publishFailures();
     expect(await ok('GET /session')).toEqual({ actor: 'read', scopes: ['read'], isAuthenticated: true });
+    expect((await ok('GET /topics/stuck/messages/0/outcomes')).items).toMatchObject([{ dispatcher: 'd' }]);
+    expect((await ok('GET /search/handlers?text=stuck')).items).toEqual([{ dispatcher: 'd', event: 'stuck' }]);
+    expect(await ok('POST /search', { text: '1' })).toMatchObject({ total: 7, notSearched: [] });
     expect(await ok('GET /overview')).toMatchObject({
       published: 4,
       lag: 1,

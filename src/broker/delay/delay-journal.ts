@@ -67,7 +67,7 @@ export class DelayJournal extends Journal<DelayState> {
       });
       next = Math.max(next + entries.length, this.log.firstOffset);
       const bySeq = new Map(found.map((match) => [match.seq, match]));
-      for (const { topic, id, seq, deliverAt } of entries.flatMap((entry) => this.#pendingIn(entry)).filter(matches))
+      for (const { topic, id, seq, deliverAt } of entries.flatMap((entry) => this.pendingIn(entry)).filter(matches))
         bySeq.set(seq, { topic, id, seq, deliverAt });
       found = [...bySeq.values()].sort(byTime).slice(0, maxCount);
       await setImmediate();
@@ -76,7 +76,7 @@ export class DelayJournal extends Journal<DelayState> {
   }
 
   /** The message of which the entry is a copy, if it is still pending. */
-  #pendingIn(entry: LogEntry): DelayedEntry[] {
+  pendingIn(entry: LogEntry): DelayedEntry[] {
     const record = entry.payload && decodeRecord(entry.payload, entry.offset);
     if (record?.kind !== 'hold' && record?.kind !== 'move') return [];
     const pending = this.state.index.get(record.topic, record.id, record.kind === 'hold' ? entry.offset : record.seq);

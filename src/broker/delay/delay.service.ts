@@ -153,6 +153,13 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
     return { pending, items, problems: this.problems };
   }
 
+  /** @internal For a search. Undefined if no message waits. */
+  async currentJournal(): Promise<DelayJournal | undefined> {
+    const journal = await this.follower.readyJournal();
+    await journal?.sync();
+    return this.pending === 0 ? undefined : journal;
+  }
+
   /** @internal Takes the released and cancelled messages out of the log. */
   async erase(): Promise<void> {
     const journal = await this.follower.find();

@@ -16,6 +16,7 @@ import {
   TasksController,
   QueuesController,
   SchedulesController,
+  SearchController,
   type SignInLink,
   TopicsController,
 } from './admin/index.js';
@@ -24,7 +25,9 @@ import { DocsController } from './docs/index.js';
 import { HistoryService } from './history/index.js';
 import { MetricsExporter, ScrapeController } from './metrics/index.js';
 import { needingBroker } from './needs-broker.js';
+import { OutcomesService } from './outcomes/index.js';
 import { JobsElsewhere, QueueAttentionService, QueueJobsService, QueuesService } from './queues/index.js';
+import { SearchService } from './search/index.js';
 
 /** Controllers that serve the broker's data. */
 export const PROTECTED_CONTROLLERS: readonly Type[] = [
@@ -35,6 +38,7 @@ export const PROTECTED_CONTROLLERS: readonly Type[] = [
   TasksController,
   QueuesController,
   SchedulesController,
+  SearchController,
   ScrapeController,
 ];
 
@@ -100,6 +104,8 @@ export class OperationsCoreModule {
         ...needingBroker('OperationsModule', [
           AdminServices,
           HistoryService,
+          OutcomesService,
+          SearchService,
           QueuesService,
           QueueJobsService,
           QueueAttentionService,

@@ -1,12 +1,13 @@
 import type { Command } from 'commander';
-import type { MessageSearch, MessageView, Page } from '../../admin-api/index.js';
+import type { MessageOutcomes, MessageSearch, MessageView, Page } from '../../admin-api/index.js';
 import { readStored } from '../../message/index.js';
 import { jsonOnOneLine } from '../format-lines.js';
 import { offset } from './arguments.js';
 import { type BrokerClient, route } from './broker.client.js';
 import type { Commands, Context } from './command-context.js';
-import { CommandError } from './command.error.js';
+import { CommandError, ifFound } from './command.error.js';
 import { instant, size } from './human.js';
+import { OUTCOME_COLUMNS } from './outcome.views.js';
 import { type Field, fieldLines } from './output.js';
 import { paged, type PageOptions, printList } from './paged-list.js';
 import type { Column } from './table.js';
@@ -63,8 +64,10 @@ async function messages(context: Context<MessagesOptions>, topic: string, at: nu
   if (Object.values(query).some((value) => value !== undefined))
     throw new CommandError('give either an offset, or --from, --since, --id, --key and --content');
   const message = await context.client.get<MessageView>(`${path}/${at}`);
-  return context.output.result(message, () =>
-    fieldLines([
+  // An older broker has no such route.
+  const outcomes = (await ifFound(context.client.get<MessageOutcomes>(`${path}/${at}/outcomes`)))?.items;
+  return context.output.result({ ...message, outcomes }, async () => [
+    ...fieldLines([
       ['Offset', message.offset],
       ['Time', instant(message.timestamp)],
       ['Size', size(message.bytes)],
@@ -73,7 +76,8 @@ async function messages(context: Context<MessagesOptions>, topic: string, at: nu
       ...Object.entries(message.headers ?? {}).map(([name, value]): Field => ['Header', `${name}: ${value}`]),
       ['Content', contentOf(message)],
     ]),
-  );
+    ...(await context.output.section(OUTCOME_COLUMNS, outcomes ?? [])),
+  ]);
 }
 
 /** The offset of the first message that was stored at or after a time, if there is one. */

@@ -10,6 +10,7 @@ import { JobScreen } from '../screens/queues/job-screen.js';
 import { QueueScreen } from '../screens/queues/queue-screen.js';
 import { QueuesScreen } from '../screens/queues/queues-screen.js';
 import { ScheduledScreen } from '../screens/scheduled/scheduled-screen.js';
+import { SearchScreen } from '../screens/search/search-screen.js';
 import { TopicScreen } from '../screens/topics/topic-screen.js';
 import { TopicsScreen } from '../screens/topics/topics-screen.js';
 import { links, useRoute } from '../state/route.js';
@@ -39,6 +40,8 @@ export function CurrentScreen(): VNode {
       if (!queue) return <QueuesScreen />;
       return job ? <JobScreen queue={queue} id={job} /> : <QueueScreen name={queue} tab={name} />;
     }
+    case 'search':
+      return <SearchScreen />;
     case 'activity':
       return <ActivityScreen showsAudit={name === 'audit'} />;
     default:

@@ -2,17 +2,17 @@ import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ONCE, useLoad } from '../api/use-load.js';
 import { go } from '../state/route.js';
-import { terms } from '../state/terms.js';
 import { Icon } from '../ui/icon.js';
-import { search, type SearchResult } from './search-results.js';
+import { everywhere, search, type SearchResult } from './search-results.js';
 import { hasScreen } from './sections.js';
 
 export function SearchBox({ dispatchers }: { readonly dispatchers: readonly string[] }): VNode {
   const input = useRef<HTMLInputElement>(null);
   const [text, setText] = useState('');
   const [active, setActive] = useState(0);
-  const { data, error } = useLoad(text, (signal) => search(text.trim(), dispatchers, signal), ONCE);
-  const results = data ?? [];
+  const { data } = useLoad(text, (signal) => search(text.trim(), dispatchers, signal), ONCE);
+  // Enter must work before the names have arrived, and if they cannot be read.
+  const results = data ?? (text.trim() === '' ? [] : [everywhere(text.trim())]);
   const isOpen = results.length > 0;
 
   useEffect(() => {
@@ -56,7 +56,7 @@ export function SearchBox({ dispatchers }: { readonly dispatchers: readonly stri
         aria-controls="search-results"
         aria-expanded={isOpen}
         aria-activedescendant={isOpen ? `search-result-${active}` : undefined}
-        placeholder={hasScreen('topics') ? `Search topics, ${terms().noun}s and queues` : 'Search queues'}
+        placeholder={hasScreen('topics') ? 'Search messages, jobs and names' : 'Search jobs and queues'}
         autocomplete="off"
         autocapitalize="off"
         spellcheck={false}
@@ -91,11 +91,6 @@ export function SearchBox({ dispatchers }: { readonly dispatchers: readonly stri
           </li>
         ))}
       </ul>
-      {text.trim() !== '' && !isOpen && (data ?? error) && (
-        <p class="popover muted" role="status">
-          {error?.message ?? 'Nothing has this name. To open a message, type topic@offset.'}
-        </p>
-      )}
     </div>
   );
 }

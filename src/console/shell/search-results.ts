@@ -1,4 +1,4 @@
-import type { Page, QueueView, TopicView } from '../../admin-api/index.js';
+import type { FoundHandlers, Page, QueueView, TopicView } from '../../admin-api/index.js';
 import { get } from '../api/client.js';
 import { visible } from '../format/visible.js';
 import { links, route } from '../state/route.js';
@@ -15,7 +15,7 @@ export interface SearchResult {
   readonly href: string;
 }
 
-/** Finds dispatchers, topics, queues and pages by name, and a message by `topic@offset`. */
+/** Finds dispatchers, topics, queues and pages by name, handlers by event, and a message by `topic@offset`. */
 export async function search(
   text: string,
   dispatchers: readonly string[],
@@ -23,10 +23,11 @@ export async function search(
 ): Promise<SearchResult[]> {
   if (text === '') return [];
   const [, name = text, offset] = /^(.+)@(\d*)$/.exec(text) ?? [];
-  const [{ items }, queues] = await Promise.all([
+  const [{ items }, queues, handlers] = await Promise.all([
     hasScreen('topics') ? get<Page<TopicView>>('topics', { search: name, limit: PER_KIND }, signal) : { items: [] },
-    // An older node has no such route.
+    // An older node has neither of these routes.
     get<Page<QueueView>>('queues', { search: text, limit: PER_KIND }, signal).catch(() => ({ items: [] })),
+    get<FoundHandlers>('search/handlers', { text }, signal).catch(() => ({ items: [] })),
   ]);
   if (offset && items.length > 0) {
     return items.map(({ topic }) =>
@@ -40,12 +41,23 @@ export async function search(
       .slice(0, PER_KIND)
       .map((found) => result(found, terms(found).title, 'dispatchers', links.dispatcher(found))),
     ...items.map(({ topic }) => result(topic, 'Topic', 'topics', links.topic(topic))),
+    ...handlers.items
+      .filter(({ dispatcher }) => !matches(dispatcher))
+      .slice(0, PER_KIND)
+      .map(({ dispatcher, event }) =>
+        result(dispatcher, `Handles ${visible(event)}`, 'dispatchers', links.dispatcher(dispatcher)),
+      ),
     ...queues.items.map((queue) => result(visible(queue.name), 'Queue', 'queues', links.queue(queue.name))),
     ...sections()
       .filter(({ title }) => matches(title))
       .map(({ title, icon, screen }) => result(title, 'Page', icon, `#/${screen}`)),
+    everywhere(text),
     ...onCurrentScreen(text),
   ];
+}
+
+export function everywhere(text: string): SearchResult {
+  return result('Search everything', 'Messages and jobs', 'search', links.search(text));
 }
 
 function onCurrentScreen(value: string): SearchResult[] {

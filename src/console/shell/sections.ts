@@ -20,7 +20,7 @@ const allSections = (): readonly Section[] => [
 ];
 
 export function hasScreen(screen: string): boolean {
-  return !hasOnlyQueues() || ['', 'scheduled', 'queues'].includes(screen);
+  return !hasOnlyQueues() || ['', 'scheduled', 'queues', 'search'].includes(screen);
 }
 
 export function sections(): readonly Section[] {

@@ -41,6 +41,9 @@ export const links = {
   dispatcher: (name: string): string => `#/dispatchers/${encodeURIComponent(name)}`,
   deadLetters: (name?: string, more?: Parameters): string =>
     withQuery(name === undefined ? '#/dead-letters' : `#/dead-letters/${encodeURIComponent(name)}`, more),
+  deadLetter: (name: string, { offset, state }: { readonly offset: number; readonly state: string }): string =>
+    links.deadLetters(name, { state, cursor: offset, open: offset }),
+  search: (text: string): string => withQuery('#/search', { text }),
   delayed: (topic?: string, id?: string): string => withQuery('#/scheduled/delayed', { topic, id }),
   schedules: '#/scheduled/schedules',
   jobSchedulers: '#/scheduled/jobs',

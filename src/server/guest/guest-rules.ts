@@ -31,13 +31,13 @@ export class GuestRules implements GuestAccess {
 
   async admit({ method, url = '' }: IncomingMessage, refresh: () => Promise<void>): Promise<void> {
     const [route] = url.slice(`/${ADMIN_PATH}/`.length).split(/[/?]/);
-    const isRead = method === 'GET' || method === 'HEAD';
+    const isRead = method === 'GET' || method === 'HEAD' || route === 'search';
     if (!isRead) this.assertWritable();
     if (route === 'session') return;
     // An action on jobs needs the topics only for the audit log.
     if (route === 'queues' && (isRead || this.topicsProblem !== undefined)) return;
     await this.lookAtTopics(refresh);
-    if (this.topicsProblem !== undefined && route !== 'queues' && route !== 'overview')
+    if (this.topicsProblem !== undefined && route !== 'queues' && route !== 'overview' && route !== 'search')
       throw new MmmqError(ErrorCode.IO, `the topics cannot be read: ${this.topicsProblem}`);
   }
 

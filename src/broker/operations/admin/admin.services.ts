@@ -23,7 +23,9 @@ import {
 } from '../../settings/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { HistoryService } from '../history/index.js';
+import { OutcomesService } from '../outcomes/index.js';
 import { QueueAttentionService, QueueJobsService, QueuesService } from '../queues/index.js';
+import { SearchService } from '../search/index.js';
 
 /** The path of the admin API. */
 export const ADMIN_PATH = 'admin/v1';
@@ -39,6 +41,8 @@ export class AdminServices {
     @Inject(HistoryService) readonly history: HistoryService,
     @Inject(NodesService) readonly nodes: NodesService,
     @Inject(TopicsService) readonly topics: TopicsService,
+    @Inject(OutcomesService) readonly outcomes: OutcomesService,
+    @Inject(SearchService) readonly search: SearchService,
     @Inject(RetentionService) readonly retention: RetentionService,
     @Inject(DispatchersService) readonly dispatchers: DispatchersService,
     @Inject(DeadLettersService) readonly deadLetters: DeadLettersService,

@@ -9,5 +9,6 @@ export { TasksController } from './tasks.controller.js';
 export { problemResponse } from './problem.js';
 export { QueuesController } from './queues.controller.js';
 export { SchedulesController } from './schedules.controller.js';
+export { SearchController } from './search.controller.js';
 export { SignInLink } from './sign-in-link.js';
 export { TopicsController } from './topics.controller.js';

@@ -38,6 +38,17 @@ export class TopicsController extends AdminController {
     );
   }
 
+  @Get('topics/:topic/messages/:offset/outcomes')
+  outcomes(
+    @Param('topic') topic: string,
+    @Param('offset') offset: string,
+    @Res() response: PlatformResponse,
+  ): Promise<void> {
+    return this.endpoint.json(response, 'read', () =>
+      this.services.outcomes.ofMessage(topic, OFFSET_IN_PATH(offset, 'offset')),
+    );
+  }
+
   @Post('topics/:topic/purge')
   purge(@Param('topic') topic: string, @Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'admin', async (exchange) => {

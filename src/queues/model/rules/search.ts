@@ -34,6 +34,14 @@ export interface JobFilter {
   readonly until?: number | undefined;
 }
 
+/** The owner of a directory ignores the last two fields before 0.7.0. */
+interface SearchFilter extends JobFilter {
+  readonly id?: string | undefined;
+  readonly ignoresCase?: boolean | undefined;
+  /** Also reads the lists of unfinished jobs from their ends. */
+  readonly isLastFirst?: boolean | undefined;
+}
+
 /**
  * The position of the last job that was looked at, and the store's counter when the search began. A job that is placed
  * later is not found. So a search ends on a busy queue, and a job that fails again is not retried twice.
@@ -66,16 +74,30 @@ function maxSeqOf(tx: Transaction, queue: QueueState, cursor: SearchCursor | und
 }
 
 /** Finished jobs come newest first. */
-function rowsAfter(queue: QueueState, state: JobState, position: Position | undefined, count: number): Job[] {
+function rowsAfter(
+  queue: QueueState,
+  state: JobState,
+  position: Position | undefined,
+  count: number,
+  isLastFirst: boolean,
+): Job[] {
   const list = queue.lists[state];
-  return state === 'completed' || state === 'failed' ? list.before(position, count) : list.after(position, count);
+  return isLastFirst || state === 'completed' || state === 'failed'
+    ? list.before(position, count)
+    : list.after(position, count);
 }
 
 /** The next jobs that match as far as their rows can tell. */
 function candidatesOf(
   tx: Transaction,
   queue: QueueState,
-  { error, state: wanted = error === undefined ? undefined : 'failed', since = -Infinity, until = Infinity }: JobFilter,
+  {
+    error,
+    state: wanted = error === undefined ? undefined : 'failed',
+    since = -Infinity,
+    until = Infinity,
+    isLastFirst = false,
+  }: SearchFilter,
   cursor: SearchCursor | undefined,
   [maxJobs, maxBytes]: readonly [number, number],
 ): SearchStep<Job> {
@@ -87,7 +109,7 @@ function candidatesOf(
   for (const [index, state] of JOB_STATES.entries()) {
     if ((wanted ?? state) !== state || index < firstState) continue;
     const position = cursor && index === firstState ? positionOf(cursor) : undefined;
-    for (const job of rowsAfter(queue, state, position, STEP_ROWS - rows)) {
+    for (const job of rowsAfter(queue, state, position, STEP_ROWS - rows, isLastFirst)) {
       if (Math.abs(job.seq) <= maxSeq && job.timestamp >= since && job.timestamp < until) {
         items.push(job);
         for (const text of job.storedTexts()) bytes += text.bytes;
@@ -108,9 +130,9 @@ function patternOf({ state, failedReason }: JobView): string | undefined {
   return state === 'failed' ? errorPatternOf(failedReason) : undefined;
 }
 
-function matcherOf({ error, name, text }: JobFilter): (view: JobView) => boolean {
-  // Case matters, because the same filter selects the jobs that a script removes.
-  const hasText = text === undefined ? undefined : contentMatcher(text, { ignoresCase: false });
+function matcherOf({ error, name, text, ignoresCase = false }: SearchFilter): (view: JobView) => boolean {
+  // Case matters by default, because the same filter selects the jobs that a script removes.
+  const hasText = text === undefined ? undefined : contentMatcher(text, { ignoresCase });
   return (view) =>
     (error === undefined || patternOf(view) === error) &&
     (name === undefined || view.name === name) &&
@@ -145,7 +167,7 @@ async function matching<Item>(
 export async function searchJobs(
   tx: Transaction,
   queue: QueueState,
-  filter: JobFilter & { readonly id?: string | undefined },
+  filter: SearchFilter,
   maxCount: number,
   cursor?: SearchCursor,
 ): Promise<SearchStep<FoundJob>> {

@@ -1,0 +1,17 @@
+import type { MessageOutcome } from '../../admin-api/index.js';
+import type { Column } from './table.js';
+
+export const OUTCOME_COLUMNS: readonly Column<MessageOutcome>[] = [
+  { title: 'HANDLER', of: ({ dispatcher }) => dispatcher },
+  { title: 'OUTCOME', of: outcomeText },
+  { title: 'DETAIL', kind: 'text', of: outcomeDetail },
+];
+
+export function outcomeText({ outcome, deadLetter }: MessageOutcome): string {
+  if (outcome !== 'dead-letter') return deadLetter === undefined ? outcome : `${outcome} after a redrive`;
+  return `dead letter ${deadLetter?.offset} (${deadLetter?.state})`;
+}
+
+export function outcomeDetail({ error, detail }: MessageOutcome): string | undefined {
+  return [detail, error].filter(Boolean).join('; ') || undefined;
+}
