@@ -11,6 +11,7 @@ import { operations } from './operations.benchmark.js';
 import { outbox } from './outbox.benchmark.js';
 import { publish } from './publish.benchmark.js';
 import { retries } from './retries.benchmark.js';
+import { search } from './search.benchmark.js';
 import { soak } from './soak.benchmark.js';
 import { start } from './start.benchmark.js';
 import { stored } from './stored.benchmark.js';
@@ -34,6 +35,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   outbox,
   operations,
   monitoring,
+  search,
   delayed,
   retries,
   durable,

@@ -24,11 +24,12 @@ export async function startBroker(
   dataDir: string,
   dispatchers: readonly DispatcherSettings[] = [],
   settings: object = {},
+  moreEnv: Readonly<Record<string, string>> = {},
 ): Promise<ServerProcess> {
   const workDir = await bench.directory();
   const configFile = join(workDir, 'mmmq.yaml');
   // JSON is valid YAML.
   await writeFile(configFile, JSON.stringify({ mmmq: { ...settings, dispatchers } }));
   const env = { SERVER_PORT: '0', MMMQ_CONFIG_FILE: configFile, MMMQ_BROKER_STORAGE_ROOT_DIR: dataDir };
-  return bench.serve(BROKER_MAIN, { cwd: workDir, env });
+  return bench.serve(BROKER_MAIN, { cwd: workDir, env: { ...env, ...moreEnv } });
 }

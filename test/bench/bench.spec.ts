@@ -9,7 +9,7 @@ import { temporaryDirectories } from '../support/temporary-directory.js';
 const BENCH = join(import.meta.dirname, '../../bench/dist/main.js');
 const BENCHMARKS = ['latency', 'publish', 'batch', 'delivery', 'backlog', 'stored', 'topics', 'disk-queue', 'outbox'];
 /** Not part of the run of all others, because their processes would add half a minute. */
-const OPERATIONS = ['operations', 'monitoring', 'delayed', 'retries', 'durable', 'start', 'soak'];
+const OPERATIONS = ['operations', 'monitoring', 'search', 'delayed', 'retries', 'durable', 'start', 'soak'];
 const TIMEOUT_MS = 300_000;
 
 interface Results {
