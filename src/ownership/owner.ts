@@ -88,11 +88,13 @@ export class Owner implements ServiceOwner {
     const hasStranger = ownedServices.some(({ endpoint }) => endpoint?.hasStranger === true);
     if (hasStranger) this.#expectsUntilMs = 0;
     const awaitsNewcomer = (mover !== undefined && hasStranger) || this.port.nowMs() < this.#expectsUntilMs;
+    // A broker that shares the directory moves it to a thread, so it needs no advice to share.
+    const keepsJobsHere = this.hasBroker && this.#moverName === undefined;
     for (const owned of ownedServices) {
       if (!owned.isStaying) continue;
       owned.service.pause?.(isMoving || awaitsNewcomer);
       owned.service.noteNewcomers?.(isMoving || hasStranger);
-      owned.service.noteDependants?.(this.hasBroker && owned.endpoint?.has('application') === true);
+      owned.service.noteDependants?.(keepsJobsHere && owned.endpoint?.has('application') === true);
       // A newcomer's first message or job could block this thread while the store is still here.
       if (!isMoving) owned.admit();
     }
