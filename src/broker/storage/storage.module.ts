@@ -14,6 +14,7 @@ import { type DirectoryDependencies, DirectoryEngine } from '../../engines/direc
 import { assertNothingLeftBehind, checkMovedTo, DEFAULT_STORAGE } from '../../engines/file/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { DIRECTORY_IN_TESTS, type DirectoryInTests, engineForTest } from './directory-in-tests.js';
+import { allowLatePassword } from './late-password.js';
 import { loadSharedEngine, type SharedEngine } from './shared-engine.js';
 
 /** Nest token of the {@link FileSystem} used for all access to the data directory. */
@@ -63,6 +64,7 @@ export class StorageModule {
             const asNode = (engine: Engine): Engine => (isGuest === true ? new GuestEngine(engine) : engine);
             if (given !== undefined) return asNode(given);
             const shared = await insteadOfFiles(await loadSharedEngine(broker), fileSystem, broker, storesJobs);
+            if (broker.engine === 'postgres') allowLatePassword(broker.postgres, modules);
             if (shared !== undefined) return asNode(shared);
             const ofTest = inTests && (await engineForTest(inTests, broker.storage.rootDir, modules));
             if (ofTest !== undefined) return asNode(ofTest);

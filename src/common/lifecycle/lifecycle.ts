@@ -11,6 +11,8 @@ export type Layer = (typeof Layer)[keyof typeof Layer];
 
 /** Something that starts and stops with the application. `stop` and `close` also run if it has never opened. */
 export interface Part {
+  /** With false, the store and the layers above it open only when Nest's `onModuleInit` hooks reach the store. */
+  canOpen?(): Promise<boolean>;
   /** Before the first `onModuleInit` hook. */
   open?(): unknown;
   /** Before the first `onApplicationBootstrap` hook. */
@@ -36,6 +38,7 @@ class Round {
   readonly bootstrap = new Map<Part, Promise<unknown>>();
   readonly start = new Map<Part, Promise<unknown>>();
   hasFailed = false;
+  opensLate = false;
   drained: Promise<unknown> | undefined;
   stopped: Promise<void> | undefined;
   closed: Promise<void> | undefined;
@@ -92,7 +95,11 @@ export class Lifecycle {
       const method = provider[hook]?.bind(provider);
       if (method === undefined) continue;
       adopted[hook] = method;
-      provider[hook] = () => (this.runningHooks.has(hook) ? undefined : method());
+      const opensStore = layer === Layer.STORE && hook === 'onModuleInit';
+      provider[hook] = () => {
+        if (!this.runningHooks.has(hook)) return method();
+        return opensStore && this.round.opensLate ? this.run('open') : undefined;
+      };
     }
     this.add(layer, {
       open: () => adopted.onModuleInit?.(),
@@ -136,7 +143,10 @@ export class Lifecycle {
       await round.closed;
       if (this.round === round) this.round = new Round();
     }
-    await this.run('open');
+    await this.run('open', this.layers[Layer.CHECKS]);
+    const answers = await Promise.all(this.layers.flat().map(async (part) => part.canOpen?.()));
+    this.round.opensLate = answers.includes(false);
+    if (!this.round.opensLate) await this.run('open');
   }
 
   private async run(phase: StartupPhase, parts: readonly Part[] = this.layers.flat()): Promise<void> {
