@@ -9,6 +9,7 @@ import {
   missesTransaction,
   openTransaction,
   type OutboxTransaction,
+  reportAwaitedJob,
   withoutTransaction,
 } from '../transactions/index.js';
 import type { Session } from './session.js';
@@ -108,11 +109,13 @@ export function mayHaveUncommittedJobs(session: Session): boolean {
 export function missingJobReason(session: Session, key: string): string {
   const ofBullmq = `Missing key for job ${key}. isFinished`;
   if (!joinedSessions.has(session)) return ofBullmq;
-  if (mayHaveUncommittedJobs(session))
+  if (mayHaveUncommittedJobs(session)) {
+    reportAwaitedJob();
     return (
       `job ${key} does not exist; a job that was added in the open transaction exists only after the commit, so ` +
       'call waitUntilFinished after the transaction'
     );
+  }
   return (
     `${ofBullmq}. If the job was added in a transaction, that is still open or has rolled back, or the job was ` +
     'dropped as a duplicate after the commit'

@@ -30,6 +30,11 @@ export interface InboxOptions {
   readonly purgeIntervalMs?: number | undefined;
   /** PostgreSQL ends a listener's transaction that sends no statement for this long. 100 ms to 1 hour, default 30 s. */
   readonly idleTimeoutMs?: number | undefined;
+  /**
+   * Whether a listener's `produce` and `add` join its transaction, with `currentTransaction` or a tracked client.
+   * Default true. With false, they store immediately: they survive a `Reject`, and each retry repeats them.
+   */
+  readonly joinCalls?: boolean | undefined;
   /** The `prom-client` registry for the inbox metrics, as `{ registry }`. */
   readonly metrics?: { readonly registry: MetricsRegistry } | undefined;
 }
@@ -38,22 +43,27 @@ export interface InboxOptions {
 export interface InboxSettings extends Readonly<Record<keyof typeof NUMBERS, number>> {
   readonly transactions: InboxTransactions;
   readonly schema: string;
+  /** Undefined if the application has not chosen. */
+  readonly joinCalls?: boolean | undefined;
   readonly registry: MetricsRegistry | undefined;
 }
 
 /** @throws {InvalidValueError} if an option is invalid */
 export function inboxSettings(options: InboxOptions): InboxSettings {
   const rules = new OptionRules('InboxModule');
-  rules.object('', options, ['transactions', 'schema', ...Object.keys(NUMBERS), 'metrics']);
-  const { transactions, schema = DEFAULT_SCHEMA, metrics } = options;
+  rules.object('', options, ['transactions', 'schema', ...Object.keys(NUMBERS), 'joinCalls', 'metrics']);
+  const { transactions, schema = DEFAULT_SCHEMA, joinCalls, metrics } = options;
   if (typeof (transactions as Partial<InboxTransactions> | undefined)?.run !== 'function')
     throw rules.invalid('transactions', undefined, 'must come from an adapter, such as pgTransactions(pool)');
+  if (joinCalls !== undefined && typeof joinCalls !== 'boolean')
+    throw rules.invalid('joinCalls', joinCalls, 'must be true or false');
   if (metrics !== undefined && typeof metrics?.registry?.registerMetric !== 'function')
     throw rules.invalid('metrics', undefined, 'must be { registry }, with a Registry of prom-client');
   return {
     ...rules.integers<keyof typeof NUMBERS>('', options, NUMBERS),
     transactions,
     schema: checkedSchema(schema),
+    joinCalls,
     registry: metrics?.registry,
   };
 }

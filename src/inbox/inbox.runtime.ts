@@ -5,6 +5,7 @@ import { SafeLogger } from '../common/telemetry/index.js';
 import { databaseProblem, InboxDatabase, InboxDatabaseError } from './inbox.database.js';
 import { type InboxMetrics, inboxMetrics } from './inbox.metrics.js';
 import type { InboxSettings } from './inbox.options.js';
+import { ListenerCalls } from './listener-calls.js';
 import { type ReplayDependencies, ReplayRunner, ReplayStore } from './operator/index.js';
 import { PostgresInbox } from './postgres.inbox.js';
 import { purge, purgeClock } from './purge.js';
@@ -17,6 +18,7 @@ const WAIT_MS = 5000;
 export class InboxRuntime {
   readonly database: InboxDatabase;
   readonly inbox: PostgresInbox;
+  private readonly calls: ListenerCalls;
   private readonly clock: DatabaseClock;
   private readonly logger = new SafeLogger(new Logger('Inbox'));
   private readonly stopping = new AbortController();
@@ -28,7 +30,8 @@ export class InboxRuntime {
     private readonly metrics: InboxMetrics | undefined,
   ) {
     this.database = new InboxDatabase(settings.transactions, settings.schema);
-    this.inbox = new PostgresInbox(this.database, settings, metrics);
+    this.calls = new ListenerCalls(settings.joinCalls, (message) => this.logger.warn(message));
+    this.inbox = new PostgresInbox(this.database, settings, this.calls, metrics);
     this.clock = purgeClock(this.database, settings.dedupeHorizonMs, (text) => this.logger.warn(text));
   }
 
@@ -66,7 +69,7 @@ export class InboxRuntime {
     await schemaCheck.repairSequences((message) => this.logger.warn(message));
     // The first reading shows a jump of the clock before the first purge.
     await this.clock.now();
-    await this.inbox.findStore((message) => this.logger.warn(message));
+    this.calls.reachesStore = await this.database.reachesStore();
   }
 
   private async purgeAll(): Promise<void> {

@@ -7,11 +7,7 @@ import { guarded } from './guarded-transaction.js';
 import { databaseProblem, type InboxDatabase, type Sql } from './inbox.database.js';
 import type { InboxMetrics } from './inbox.metrics.js';
 import type { InboxSettings } from './inbox.options.js';
-
-const NOT_JOINED =
-  "produce and add do not join an inbox listener's transaction, so a rollback does not undo them: the inbox is in " +
-  'another database than the store, or its role lacks the grants of docs/operations/postgres.md. If this is ' +
-  'intended, wrap the calls in withoutTransaction. This warning is logged once';
+import type { ListenerCalls } from './listener-calls.js';
 
 type Work = (transaction: unknown) => Promise<void>;
 
@@ -56,12 +52,11 @@ export class PostgresInbox implements InboxPort {
   private readonly confirmation: string;
   /** Whether the server required synchronous standbys at the latest claim. */
   private hasStandbys = false;
-  /** Set if a listener's `produce` and `add` cannot join its transaction. */
-  private onUnjoinedCall: (() => void) | undefined;
 
   constructor(
     private readonly database: InboxDatabase,
     private readonly settings: Pick<InboxSettings, 'dedupeHorizonMs' | 'idleTimeoutMs'>,
+    private readonly calls: ListenerCalls,
     private readonly metrics?: InboxMetrics,
   ) {
     this.confirmation = `SELECT "${database.schema}".inbox_confirm(), ${SAFE_COMMIT_SETTINGS}`;
@@ -75,16 +70,6 @@ export class PostgresInbox implements InboxPort {
           `but the inbox forgets it after ${dedupeHorizonMs} ms; raise the option dedupeHorizonMs of InboxModule`,
       );
     this.consumers.add(consumer);
-  }
-
-  /** Lets the calls of listeners store directly if the inbox is in another database, or its role lacks the grants. */
-  async findStore(warn: (message: string) => void): Promise<void> {
-    if (await this.database.reachesStore()) return;
-    let hasWarned = false;
-    this.onUnjoinedCall = () => {
-      if (!hasWarned) warn(NOT_JOINED);
-      hasWarned = true;
-    };
   }
 
   async once(claim: InboxClaim, work: Work, signal: AbortSignal): Promise<InboxResult> {
@@ -126,7 +111,7 @@ export class PostgresInbox implements InboxPort {
         try {
           // The waits for a connection and for another claim may have been long.
           signal.throwIfAborted();
-          scope = new TransactionScope({ kind: 'inbox', transaction: { query }, onUnjoinedCall: this.onUnjoinedCall });
+          scope = new TransactionScope({ kind: 'inbox', transaction: { query }, calls: this.calls });
           await scope.run(() =>
             work(handle).finally(() => {
               end();
@@ -144,6 +129,7 @@ export class PostgresInbox implements InboxPort {
       return committed;
     } catch (thrown) {
       scope?.end(false);
+      if (failure !== undefined && scope?.hasJoinedCalls === true) this.calls.onUndone();
       // A failed rollback must not hide the listener's error.
       const error = failure === undefined ? thrown : failure.error;
       if (error instanceof MmmqError && isVerdict(error)) throw error;

@@ -14,6 +14,7 @@ export {
   mayJoin,
   openTransaction,
   plainCall,
+  reportAwaitedJob,
   requireForCommit,
 } from './joined-calls.js';
 export { type DrizzleSql, drizzleTransaction, type DrizzleTransaction } from './libraries/drizzle.js';

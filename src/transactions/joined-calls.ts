@@ -116,6 +116,12 @@ export function openTransaction<Transaction extends StagingTransaction>(
   return scope?.isOpen !== false && seemsOpen(transaction) ? transaction : undefined;
 }
 
+/** Call it if the caller waits for a job of its own open transaction. The inbox then names its remedy. */
+export function reportAwaitedJob(): void {
+  const source = scopeContext()?.scope?.source;
+  if (source?.kind === 'inbox') source.calls.onAwaitedJob();
+}
+
 function seemsOpen(transaction: unknown): boolean {
   return isTransaction(transaction) && transaction.isOpen?.() !== false;
 }
@@ -138,9 +144,7 @@ function positionOf<Transaction extends StagingTransaction>(current: Current<Tra
   if (source.kind === 'inbox') {
     // The listener may have opened a transaction of its own.
     if (transaction !== undefined) return { transaction };
-    if (source.onUnjoinedCall === undefined) return { scope, transaction: source.transaction as Transaction };
-    source.onUnjoinedCall();
-    return {};
+    return source.calls.mayJoin() ? { scope, transaction: source.transaction as Transaction } : {};
   }
   if (transaction !== undefined) return { scope, transaction, isHook };
   // Either the library has forgotten the ended transaction, or the caller has left it with `Propagation.NotSupported`.

@@ -10,8 +10,7 @@ export type ScopeSource =
   | {
       readonly kind: 'inbox';
       readonly transaction: StagingTransaction;
-      /** Set if that transaction cannot write to the store. */
-      readonly onUnjoinedCall?: (() => void) | undefined;
+      readonly calls: { mayJoin(): boolean; onAwaitedJob(): void };
     }
   | {
       readonly kind: 'trackTransactions';
@@ -64,6 +63,7 @@ export function inScopeContext<Result>(context: ScopeContext, work: () => Result
 
 /** One transaction or savepoint of the application: the calls that are in progress in it, and how it has ended. */
 export class TransactionScope {
+  hasJoinedCalls = false;
   /** Set by the first write. */
   finishedWrites: FinishedWrites | undefined;
   /** The handle with which {@link finishedWrites} are checked before the commit. */
@@ -174,6 +174,7 @@ export class TransactionScope {
       // The transaction reports the failure, so it must not also end the process.
       told.catch(() => undefined);
     };
+    this.hasJoinedCalls = true;
     const call = this.#outsideSavepoints(start);
     const checked = call.then((result) => {
       const error = errorIn?.(result);
