@@ -1,8 +1,9 @@
 import * as bullmq from 'bullmq';
 import type { FlowJob } from 'bullmq';
 import { rejecting } from '../common/async/index.js';
+import { processLogger } from '../common/telemetry/index.js';
 import { captureContext, type ContextValues } from '../core/index.js';
-import { joinFailure, mayJoin, plainCall } from '../transactions/index.js';
+import { joinFailure, leavesTrackedTransaction, mayJoin, plainCall } from '../transactions/index.js';
 import { entryWithContext, optionsWithContext } from './job-context.js';
 import type { Session } from './session.js';
 import { addInTransaction, isAddingInTransaction } from './transaction-context.js';
@@ -71,7 +72,10 @@ export function runPlainAdd(
   const { context, joinsTransaction } = session.caller ?? {};
   const current = joinsTransaction === true ? session.currentTransaction : undefined;
   // The transaction that was passed to `inTransaction` has precedence.
-  const joins = mayJoin(current) && !isAddingInTransaction(session);
+  const joins =
+    mayJoin(current) &&
+    !isAddingInTransaction(session) &&
+    (session.canJoin || !leavesTrackedTransaction(processLogger));
   if (!joins && context === undefined) return undefined;
   return rejecting(() => {
     const given = context === undefined ? args : withContext(args, captureContext(context));

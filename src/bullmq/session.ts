@@ -162,6 +162,11 @@ export class Session extends EventEmitter {
     return this.settings.currentTransaction;
   }
 
+  /** Whether {@link mark} accepts a transaction. */
+  get canJoin(): boolean {
+    return this.isOnPostgres || 'memory' in this.settings.location;
+  }
+
   get isOnPostgres(): boolean {
     return 'postgres' in this.settings.location;
   }

@@ -5,6 +5,8 @@ export interface StagingTransaction {
   query(text: string, values: readonly string[]): Promise<unknown>;
   /** @internal False for a library's ordinary client, and after the end if the handle shows that. True is a guess. */
   isOpen?(): boolean;
+  /** @internal The library's own object. It shows that two results of an adapter are the same transaction. */
+  identity?(): unknown;
 }
 
 export interface StagedMessage {

@@ -1,7 +1,7 @@
 import { SAFE_COMMIT_SETTINGS, serverErrorOf, SqlState } from '../common/postgres/index.js';
 import type { InboxClaim, InboxConsumer, InboxPort, InboxResult } from '../consumer/index.js';
 import { ErrorCode, MmmqError, settingsError } from '../core/index.js';
-import { TransactionScope } from '../transactions/index.js';
+import { scopeContext, TransactionScope } from '../transactions/index.js';
 import { awaitStandbys, confirmCommit } from './commit-confirmation.js';
 import { guarded } from './guarded-transaction.js';
 import { databaseProblem, type InboxDatabase, type Sql } from './inbox.database.js';
@@ -112,6 +112,7 @@ export class PostgresInbox implements InboxPort {
           // The waits for a connection and for another claim may have been long.
           signal.throwIfAborted();
           scope = new TransactionScope({ kind: 'inbox', transaction: { query }, calls: this.calls });
+          scope.clientHandle = scopeContext()?.scope?.clientHandle;
           await scope.run(() =>
             work(handle).finally(() => {
               end();

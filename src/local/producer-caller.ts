@@ -1,11 +1,20 @@
 import { Logger } from '@nestjs/common';
 import type { TransactionalPublisher } from '../broker/transactions/index.js';
+import { rejecting } from '../common/async/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { type CallerOptions, headersWithContext, type StagingTransaction } from '../core/index.js';
 import type { JoinedTransaction, ProducerCaller } from '../producer/index.js';
-import { joinFailure, missedTransactionWarning, missesTransaction, plainCall } from '../transactions/index.js';
+import {
+  joinFailure,
+  leavesTrackedTransaction,
+  missedTransactionWarning,
+  missesTransaction,
+  plainCall,
+} from '../transactions/index.js';
 
 type Current = () => StagingTransaction | undefined;
+
+const logger = new SafeLogger(new Logger('LocalModule'));
 
 /** Connects the producer to the transaction and the context of the code that calls it. */
 export function producerCaller(
@@ -20,6 +29,7 @@ export function producerCaller(
       if (transaction === undefined) warn?.();
       return send(transaction && joined(transaction, publisher));
     };
+    if (!publisher.canJoin && leavesTrackedTransaction(logger)) return rejecting(() => run(undefined));
     return plainCall(joinsTransaction ? current : undefined, run, errorIn);
   };
   return { headers, transaction: join };
@@ -38,6 +48,6 @@ function warningOnce(current: Current): () => void {
   return () => {
     if (hasWarned || !missesTransaction(current)) return;
     hasWarned = true;
-    new SafeLogger(new Logger('LocalModule')).warn(missedTransactionWarning('produce', 'TransactionalPublisher'));
+    logger.warn(missedTransactionWarning('produce', 'TransactionalPublisher'));
   };
 }

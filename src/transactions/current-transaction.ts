@@ -72,3 +72,7 @@ export function missedTransactionWarning(call: string, explicitCall: string): st
     'This warning is logged once'
   );
 }
+
+export function identityOf(transaction: StagingTransaction): unknown {
+  return transaction.identity?.() ?? transaction;
+}

@@ -35,6 +35,7 @@ export { type TypeOrmManager, typeOrmTransaction } from './libraries/typeorm.js'
 export { MarkedTransaction, rowCountOf } from './marked-transaction.js';
 export { missingTransaction, wrongHandle } from './no-transaction.js';
 export { trackTransactions, withTransaction } from './tracked-transactions.js';
-export { TransactionScope } from './transaction-scope.js';
+export { scopeContext, TransactionScope } from './transaction-scope.js';
 export type { AppendValue, CurrentTransaction, OutboxTransaction } from './transaction.port.js';
+export { leavesTrackedTransaction } from './unprotected-calls.js';
 export { withoutTransaction } from './without-transaction.js';

@@ -1,6 +1,6 @@
 import { rejecting } from '../common/async/index.js';
 import { ErrorCode, errorMessage, MmmqError, type StagingTransaction } from '../core/index.js';
-import { checkedTransaction, isTransaction, TRANSACTION_ENDED } from './current-transaction.js';
+import { checkedTransaction, identityOf, isTransaction, TRANSACTION_ENDED } from './current-transaction.js';
 import { scopeContext, type TransactionScope } from './transaction-scope.js';
 import { hasOptedOut } from './without-transaction.js';
 
@@ -138,18 +138,25 @@ function positionOf<Transaction extends StagingTransaction>(current: Current<Tra
   const { scope, isHook } = scopeContext() ?? {};
   const source = scope?.source;
   if (source?.kind === 'withTransaction') return { scope, transaction: source.transaction as Transaction };
-  if (current === undefined) return {};
-  const transaction = current() ?? undefined;
-  if (source === undefined) return { transaction };
+  const clientHandle = scope?.clientHandle as Transaction | undefined;
+  if (current === undefined && clientHandle === undefined) return {};
+  const transaction = current?.() ?? undefined;
+  if (scope === undefined || source === undefined) return { transaction };
   if (source.kind === 'inbox') {
     // The listener may have opened a transaction of its own.
     if (transaction !== undefined) return { transaction };
     return source.calls.mayJoin() ? { scope, transaction: source.transaction as Transaction } : {};
   }
+  if (current === undefined) return { scope, transaction: clientHandle, isHook };
+  if (source.kind === 'client') {
+    // `Propagation.NotSupported` hides from the caller a transaction that the rest of the work sees.
+    const hasLeft = transaction === undefined && isHook !== true && seemsOpen(scope.inWorkContext(current));
+    return hasLeft || clientHandle === undefined ? {} : { scope, transaction: clientHandle, isHook };
+  }
   if (transaction !== undefined) return { scope, transaction, isHook };
   // Either the library has forgotten the ended transaction, or the caller has left it with `Propagation.NotSupported`.
   // Only in the first case does the caller see the transaction's client when that is set again.
-  return scope?.phase === 'rolled back' && isTransaction(source.withClient?.(current)) ? { scope } : {};
+  return scope.phase === 'rolled back' && isTransaction(source.withClient?.(scope, current)) ? { scope } : {};
 }
 
 /** What a released savepoint has started belongs to the transaction around it. */
@@ -163,7 +170,8 @@ function positionAround<Transaction extends StagingTransaction>(
   // MikroORM and Sequelize can take the transaction from the context of each statement.
   const query: StagingTransaction['query'] = (text, values) =>
     parent.inWorkContext(() => transaction.query(text, values));
-  return { scope, transaction: { query } as Transaction };
+  const identity = (): unknown => parent.inWorkContext(() => identityOf(transaction));
+  return { scope, transaction: { query, identity } as Transaction };
 }
 
 function route<Transaction extends StagingTransaction, Result>(

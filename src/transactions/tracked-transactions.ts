@@ -1,20 +1,12 @@
 import { ErrorCode, MmmqError, type StagingTransaction } from '../core/index.js';
 import { isTransaction } from './current-transaction.js';
-import { inScopeContext, scopeContext, TransactionScope } from './transaction-scope.js';
+import { type ClsAdapter, trackedAdapter } from './libraries/nestjs-cls.js';
+import { isPrismaClient, trackPrisma } from './libraries/prisma.js';
+import { hasMethod } from './libraries/recognition.js';
+import { isDataSource, trackDataSource } from './libraries/typeorm.js';
+import { clientScopeOf } from './tracked-client.js';
+import { TransactionScope } from './transaction-scope.js';
 import { withoutOptOut } from './without-transaction.js';
-
-type Work = (...args: unknown[]) => Promise<unknown>;
-type SetClient = (client?: unknown) => void;
-type Wrap = (options: unknown, work: Work, setClient: SetClient, ...rest: unknown[]) => Promise<unknown>;
-
-/** What the `optionsFactory` of an adapter returns. */
-interface AdapterOptions {
-  readonly wrapWithTransaction: Wrap;
-  readonly wrapWithNestedTransaction?: Wrap | undefined;
-}
-
-/** Marks a tracked adapter. It is registered, because both builds may be loaded. */
-const IS_TRACKED: unique symbol = Symbol.for('mmmq.tracked-adapter');
 
 /**
  * Runs work whose `produce` and `add` calls join the given transaction. It needs no `currentTransaction`. It resolves
@@ -32,9 +24,28 @@ export async function withTransaction<Result>(
     const rule = 'takes the result of an adapter and a function, as in withTransaction(pgTransaction(client), work)';
     throw new MmmqError(ErrorCode.INVALID_VALUE, `withTransaction ${rule}`);
   }
-  return withoutOptOut(() => new TransactionScope({ kind: 'withTransaction', transaction }).run(work));
+  const parent = clientScopeOf(transaction);
+  const scope = new TransactionScope({ kind: 'withTransaction', transaction }, parent);
+  const result = await withoutOptOut(() => scope.run(work));
+  // A tracked client learns the outcome, so later calls can follow it.
+  if (parent !== undefined) scope.end(true);
+  return result;
 }
 
+/**
+ * Makes `produce`, `add` and durable events join each callback transaction of a TypeORM `DataSource` or a Prisma
+ * client. It needs no `currentTransaction`. The commit waits for every call that began inside, awaited or not, and
+ * fails if one fails during that wait. A later call stores directly after a commit, and rejects after a rollback.
+ *
+ *     trackTransactions(dataSource);
+ * @returns the given object, which it has changed
+ */
+export function trackTransactions<
+  Client extends
+    | { createEntityManager(...args: never[]): object }
+    | { $transaction(...args: never[]): unknown }
+    | { transaction(...args: never[]): unknown; readonly raw: { readonly sql: unknown } },
+>(client: Client): Client;
 /**
  * Wraps an adapter of `@nestjs-cls/transactional`, so that mmmq learns how each transaction ends. Use it together with
  * the option `currentTransaction`. The commit waits for every call that began inside, awaited or not, and fails if one
@@ -45,75 +56,17 @@ export async function withTransaction<Result>(
  */
 export function trackTransactions<Adapter extends { optionsFactory(...args: never[]): object }>(
   adapter: Adapter,
-): Adapter {
-  if (typeof adapter?.optionsFactory !== 'function') {
-    const rule = 'takes an adapter of @nestjs-cls/transactional, such as new TransactionalAdapterPrisma({ … })';
-    throw new MmmqError(ErrorCode.INVALID_VALUE, `trackTransactions ${rule}`);
+): Adapter;
+export function trackTransactions(target: object): object {
+  if (isPrismaClient(target)) trackPrisma(target);
+  else if (isDataSource(target)) trackDataSource(target);
+  else if (hasMethod(target, 'optionsFactory')) return trackedAdapter(target as ClsAdapter);
+  else {
+    const rule = 'takes an adapter of @nestjs-cls/transactional, a DataSource of TypeORM or a client of Prisma';
+    throw new MmmqError(
+      ErrorCode.INVALID_VALUE,
+      `trackTransactions ${rule}; with other libraries, use withTransaction`,
+    );
   }
-  if (IS_TRACKED in adapter) return adapter;
-  const optionsFactory = (...args: never[]): AdapterOptions =>
-    trackedOptions(adapter.optionsFactory(...args) as AdapterOptions);
-  return new Proxy(Object.create(adapter, { [IS_TRACKED]: { value: true } }) as Adapter, {
-    get(_wrapper, name) {
-      if (name === 'optionsFactory') return optionsFactory;
-      const value: unknown = Reflect.get(adapter, name);
-      // A lifecycle hook may use private fields. Other functions, such as an injection token, must keep their identity.
-      const isHook = typeof value === 'function' && /^(on|before)(Module|Application)/.test(String(name));
-      return isHook ? value.bind(adapter) : value;
-    },
-  });
-}
-
-function trackedOptions(options: AdapterOptions): AdapterOptions {
-  const { wrapWithTransaction, wrapWithNestedTransaction } = options;
-  return {
-    ...options,
-    wrapWithTransaction: tracked(wrapWithTransaction, false),
-    ...(wrapWithNestedTransaction && { wrapWithNestedTransaction: tracked(wrapWithNestedTransaction, true) }),
-  };
-}
-
-function tracked(wrap: Wrap, isSavepoint: boolean): Wrap {
-  return async function (this: unknown, options, work, setClient, ...rest) {
-    let client: unknown;
-    let hasRun = false;
-    const withClient = <Result>(read: () => Result): Result => {
-      // Until the transaction has ended, the library still shows its client.
-      if (!hasRun || !hasEnded) return read();
-      hooks.scope.inWorkContext(() => setClient(client));
-      try {
-        return read();
-      } finally {
-        hooks.scope.inWorkContext(() => setClient(undefined));
-      }
-    };
-    const parent = isSavepoint ? scopeContext()?.scope : undefined;
-    // The library never forgets the client of a savepoint.
-    const source = { kind: 'trackTransactions', withClient: isSavepoint ? undefined : withClient } as const;
-    const hooks = { scope: new TransactionScope(source, parent), isHook: true };
-    const trackedWork: Work = (...args) => {
-      // An adapter may run the work again after a conflict.
-      if (hasRun) {
-        hooks.scope.end(false);
-        hooks.scope = new TransactionScope(source, parent);
-      }
-      hasRun = true;
-      return hooks.scope.run(() => work(...args));
-    };
-    const keepClient: SetClient = (given) => {
-      client = given ?? client;
-      setClient(given);
-    };
-    let hasEnded = false;
-    let hasSucceeded = false;
-    try {
-      if (isSavepoint) await hooks.scope.prepareSavepoint();
-      const result = await inScopeContext(hooks, () => wrap.call(this, options, trackedWork, keepClient, ...rest));
-      hasSucceeded = true;
-      return result;
-    } finally {
-      hasEnded = true;
-      hooks.scope.end(hasSucceeded);
-    }
-  };
+  return target;
 }

@@ -6,6 +6,7 @@ import { ErrorCode, MmmqError, type StagingTransaction } from '../core/index.js'
 
 /** Who has opened a scope. That decides where a call gets its handle. */
 export type ScopeSource =
+  | { readonly kind: 'client' }
   | { readonly kind: 'withTransaction'; readonly transaction: StagingTransaction }
   | {
       readonly kind: 'inbox';
@@ -15,7 +16,7 @@ export type ScopeSource =
   | {
       readonly kind: 'trackTransactions';
       /** Reads while the library shows the client of the ended transaction again. */
-      readonly withClient?: (<Result>(read: () => Result) => Result) | undefined;
+      readonly withClient?: (<Result>(scope: TransactionScope, read: () => Result) => Result) | undefined;
     };
 
 /** `committing`: the work and its calls have succeeded, and the outcome is not known yet. */
@@ -26,6 +27,8 @@ export interface ScopeContext {
   scope: TransactionScope | undefined;
   /** Set for code that the library runs around the work, such as TypeORM's `afterTransactionCommit`. */
   readonly isHook?: boolean;
+  /** Set until the transaction opens. If a tracked client opens it, that passes its handle and adds no second scope. */
+  shareHandle?: ((handle: StagingTransaction) => void) | undefined;
 }
 
 /** What a transaction and its savepoints share. */
@@ -63,6 +66,8 @@ export function inScopeContext<Result>(context: ScopeContext, work: () => Result
 
 /** One transaction or savepoint of the application: the calls that are in progress in it, and how it has ended. */
 export class TransactionScope {
+  /** Set inside a transaction of a tracked client. */
+  clientHandle: StagingTransaction | undefined;
   hasJoinedCalls = false;
   /** Set by the first write. */
   finishedWrites: FinishedWrites | undefined;
@@ -81,6 +86,7 @@ export class TransactionScope {
     readonly source: ScopeSource,
     readonly parent?: TransactionScope,
   ) {
+    this.clientHandle = parent?.clientHandle;
     this.#connection = parent?.connection ?? { writes: new Set(), savepoints: new Set() };
   }
 

@@ -14,6 +14,8 @@ export interface OutboxTransaction {
   query(text: string, values: readonly AppendValue[]): Promise<unknown>;
   /** @internal False for a library's ordinary client, and after the end if the handle shows that. True is a guess. */
   isOpen?(): boolean;
+  /** @internal The library's own object. It shows that two results of an adapter are the same transaction. */
+  identity?(): unknown;
   /** @internal Grows as a nested transaction begins. For a library whose savepoint can overtake earlier statements. */
   nestingDepth?(): number;
 }

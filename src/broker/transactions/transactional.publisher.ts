@@ -160,6 +160,11 @@ export class TransactionalPublisher implements OnModuleInit, OnApplicationBootst
     return messages.map(({ id, staged: { topic } }) => ({ topic, id }));
   }
 
+  /** @internal Whether the engine can publish in a transaction. */
+  get canJoin(): boolean {
+    return stagingOf(this.engine) !== undefined;
+  }
+
   /**
    * @internal
    * @throws {PublishRefusedError} if a message that the producer has built would be rejected after the commit

@@ -25,5 +25,9 @@ export function mikroOrmTransaction(entityManager: MikroOrmEntityManager): Outbo
     if (hasMethod(context, 'withoutPlugins')) return kyselyTransaction(context as KyselyTransaction);
     return failing(() => new NoTransactionError(`the entity manager is outside a transaction; pass ${expected}`));
   };
-  return { query: async (text, values) => inner().query(text, values), isOpen: () => inner().isOpen?.() === true };
+  return {
+    query: async (text, values) => inner().query(text, values),
+    identity: () => entityManager.getTransactionContext(),
+    isOpen: () => inner().isOpen?.() === true,
+  };
 }

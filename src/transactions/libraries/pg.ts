@@ -15,5 +15,9 @@ export interface PgClient {
 export function pgTransaction(client: PgClient): OutboxTransaction {
   if (!hasMethodOf(PLAIN_QUERY, client, 'query'))
     return failing(() => wrongHandle('pgTransaction', client, 'the client that has run BEGIN'));
-  return { query: (text, values) => client.query(text, [...values]), isOpen: () => !('idleCount' in client) };
+  return {
+    query: (text, values) => client.query(text, [...values]),
+    identity: () => client,
+    isOpen: () => !('idleCount' in client),
+  };
 }

@@ -1,6 +1,7 @@
 import { CALL_OUTLIVED, wrongHandle } from '../no-transaction.js';
+import { trackCallbacks, trackResults } from '../tracked-client.js';
 import type { OutboxTransaction } from '../transaction.port.js';
-import { failing, startNow } from './handles.js';
+import { failing, fieldOf, startNow } from './handles.js';
 import { hasMethod } from './recognition.js';
 import { templateOf } from './sql-template.js';
 
@@ -32,6 +33,7 @@ export function prismaTransaction(transaction: PrismaTransaction | Prisma8Transa
       const plan = prisma8Statement(tx, text, values).affectedCount().build();
       return (await tx.execute(plan as never)).affectedRows;
     },
+    identity: () => tx,
     isOpen: () => !hasMethod(tx, 'close'),
   };
 }
@@ -53,6 +55,7 @@ function prismaClientTransaction(transaction: PrismaTransaction): OutboxTransact
       return run(text, values);
     },
     isOpen: () => !hasMethod(transaction, '$connect'),
+    identity: () => transaction,
     nestingDepth: () => scope?.scopeState?.stack?.length ?? 0,
   };
 }
@@ -82,4 +85,24 @@ export function prisma8Statement(
   );
   const bound = values.filter((value) => value !== null);
   return transaction.raw.sql(templateOf(withNulls), ...(bound as never[]));
+}
+
+export function isPrismaClient(value: unknown): boolean {
+  return hasMethod(value, '$transaction') || hasMethod(fieldOf(value, 'raw'), 'sql');
+}
+
+export function trackPrisma(client: object): void {
+  if (!hasMethod(client, '$transaction')) return trackPrisma8(client);
+  // The `tx` inherits this method, so nested transactions are tracked too.
+  trackCallbacks(client, '$transaction', prismaTransaction);
+  // An extended client inherits from the first client, and not from the one that it extends.
+  trackResults(client, '$extends', trackPrisma);
+}
+
+/** Each `tx` has a method of its own for savepoints. */
+function trackPrisma8(client: object): void {
+  trackCallbacks(client, 'transaction', (tx: Prisma8Transaction) => {
+    trackPrisma8(tx);
+    return prismaTransaction(tx);
+  });
 }

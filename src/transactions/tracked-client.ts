@@ -1,0 +1,85 @@
+import type { StagingTransaction } from '../core/index.js';
+import { identityOf } from './current-transaction.js';
+import { runTracked, type RunWork } from './tracked-run.js';
+import { scopeContext, TransactionScope } from './transaction-scope.js';
+
+type Method = (this: unknown, ...args: unknown[]) => unknown;
+
+/** Marks our wrappers. It is registered, because both builds may be loaded. */
+const IS_WRAPPER: unique symbol = Symbol.for('mmmq.tracking-method');
+
+/** Wraps a method of this one object, unless it is wrapped already. */
+function wrapMethod(target: object, name: string, wrap: (original: Method) => Method): void {
+  const original: unknown = Reflect.get(target, name);
+  if (typeof original !== 'function' || IS_WRAPPER in original) return;
+  const value = Object.assign(wrap(original as Method), { [IS_WRAPPER]: true });
+  Object.defineProperty(target, name, { value, configurable: true, writable: true });
+}
+
+/** Also tracks the clients that a method derives from the target. */
+export function trackResults(target: object, name: string, track: (result: object) => void): void {
+  wrapMethod(
+    target,
+    name,
+    (original) =>
+      function (...args) {
+        const result = original.apply(this, args);
+        if (typeof result === 'object' && result !== null) track(result);
+        return result;
+      },
+  );
+}
+
+/**
+ * Tracks each call of a method that runs a callback in a transaction.
+ * @param adapt gets the callback's argument, and the object on which the method is called
+ */
+export function trackCallbacks(target: object, name: string, adapt: (handle: never) => StagingTransaction): void {
+  wrapMethod(
+    target,
+    name,
+    (original) =>
+      function (...args) {
+        const work = args.find((arg): arg is Method => typeof arg === 'function');
+        if (work === undefined) return original.apply(this, args);
+        return follow(adapt((this ?? target) as never), (run) => {
+          const trackedWork: Method = (handle, ...rest) => run(() => work(handle, ...rest), adapt(handle as never));
+          return original.apply(this, args.with(args.indexOf(work), trackedWork));
+        });
+      },
+  );
+}
+
+/** @param receiver is an open transaction if the new one is a savepoint */
+function follow(receiver: StagingTransaction, open: (run: RunWork) => unknown): unknown {
+  const context = scopeContext();
+  const shareHandle = context?.shareHandle;
+  if (context !== undefined && shareHandle !== undefined) {
+    // A hook may open another transaction in the same context.
+    context.shareHandle = undefined;
+    return open(async (work, handle) => {
+      shareHandle(handle as StagingTransaction);
+      return work();
+    });
+  }
+  if (receiver.isOpen?.() !== true) return runTracked({ kind: 'client' }, undefined, open);
+  const parent = clientScopeOf(receiver);
+  if (parent !== undefined) return runTracked({ kind: 'client' }, parent, open);
+  // The transaction around this savepoint is not tracked, so nothing tells how it ends.
+  return open((work, handle) => {
+    const scope = new TransactionScope({ kind: 'withTransaction', transaction: handle as StagingTransaction });
+    scope.clientHandle = handle;
+    return scope.run(work);
+  });
+}
+
+/** The caller's open scope, if it is inside this transaction of a tracked client. */
+export function clientScopeOf(transaction: StagingTransaction): TransactionScope | undefined {
+  let scope = scopeContext()?.scope;
+  while (scope?.phase === 'committed') scope = scope.parent;
+  if (scope?.isOpen !== true) return undefined;
+  for (let outer: TransactionScope | undefined = scope; outer?.clientHandle !== undefined; outer = outer.parent) {
+    if (identityOf(outer.clientHandle) === identityOf(transaction)) return scope;
+  }
+  return undefined;
+}
