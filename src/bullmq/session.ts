@@ -12,9 +12,18 @@ import type {
   QueueCall,
   QueueLimits,
 } from '../queues/model/index.js';
-import { type CurrentTransaction, MarkedTransaction, type OutboxTransaction } from '../transactions/index.js';
+import {
+  type CurrentTransaction,
+  type MarkedTransaction,
+  type OutboxTransaction,
+  type RowWriter,
+  SharedWrites,
+} from '../transactions/index.js';
 import type { ConnectionSettings, Retention } from './connection.options.js';
 import { SessionRetention, type WorkerRemoval } from './session-retention.js';
+
+/** One for all sessions, because jobs keep the order of their calls across queues. */
+const jobWrites = new SharedWrites();
 
 const ADDRESS = `${hostname()}:${process.pid}`;
 const OPEN_BACKOFF = { initialMs: 100, maxMs: 5_000 };
@@ -180,8 +189,17 @@ export class Session extends EventEmitter {
    * @returns undefined for `{ memory }`, which ignores transactions
    */
   mark(transaction: OutboxTransaction): MarkedTransaction | undefined {
+    return this.#writesIn(transaction) ? jobWrites.markAlone(transaction) : undefined;
+  }
+
+  /** Like {@link mark}, for a call that adds once. It can share its statements with other such calls. */
+  markShared(transaction: OutboxTransaction): RowWriter | undefined {
+    return this.#writesIn(transaction) ? jobWrites.join(transaction) : undefined;
+  }
+
+  #writesIn(transaction: OutboxTransaction): boolean {
     const { location } = this.settings;
-    if ('memory' in location) return undefined;
+    if ('memory' in location) return false;
     if (!('postgres' in location))
       throw new MmmqError(
         ErrorCode.INVALID_VALUE,
@@ -191,7 +209,7 @@ export class Session extends EventEmitter {
     if (this.closing !== undefined) throw closedError();
     if (typeof transaction?.query !== 'function')
       throw new InvalidValueError('the transaction', undefined, 'must come from an adapter such as pgTransaction');
-    return new MarkedTransaction(transaction);
+    return true;
   }
 
   /** Only for a transaction that {@link mark} has accepted. */

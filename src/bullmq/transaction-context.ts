@@ -41,13 +41,14 @@ export async function addInTransaction<Result>(
   transaction: OutboxTransaction,
   add: () => Promise<Result>,
 ): Promise<Result> {
-  const marked = session.mark(transaction);
+  const addsOnce = hasOnlyBullmqMethods(producer);
+  const ownMark = addsOnce ? undefined : session.mark(transaction);
+  const marked = addsOnce ? session.markShared(transaction) : ownMark;
   // Jobs in memory are stored directly, but this add has not missed its transaction.
   if (marked === undefined) return withoutTransaction(add);
   joinedSessions.add(session);
-  const addsOnce = hasOnlyBullmqMethods(producer);
-  if (!addsOnce) {
-    marked.allowSeveralWrites();
+  if (ownMark !== undefined) {
+    ownMark.allowSeveralWrites();
     separateListeners(producer as EventEmitter);
   }
   const context: Context = { session, addsOnce, call: undefined };

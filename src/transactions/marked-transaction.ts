@@ -37,7 +37,7 @@ const FAIL_IF_UNDONE = `SELECT pg_catalog.current_setting('${WRITE_UNDONE}') AS 
   WHERE EXISTS (SELECT FROM ${callsAt(1)} WHERE ${HAS_MARK})
     OR EXISTS (SELECT FROM ${callsAt(2)} WHERE NOT ${HAS_RECEIPT})`;
 
-type StatementOf = (isMarked: string) => string;
+export type StatementOf = (isMarked: string) => string;
 
 /**
  * The application's transaction, as it was when a call began.
@@ -51,14 +51,19 @@ type StatementOf = (isMarked: string) => string;
  */
 export class MarkedTransaction {
   readonly #transaction: OutboxTransaction;
-  readonly #mark: readonly [setting: string, id: string];
+  /** The writes that must come first. It never rejects. */
+  readonly earlier: Promise<unknown> | undefined;
+  #mark: readonly [setting: string, id: string];
   readonly #marking: Promise<unknown>;
   readonly #scope = scopeContext()?.scope;
   #keepsMark = false;
+  /** The id that the next write leaves in place of the mark. */
+  #nextId: string | undefined;
   /** Whether a savepoint was opened while the mark was on its way, so that the mark may be inside it. */
   #isOvertaken = false;
 
-  constructor(transaction: OutboxTransaction) {
+  constructor(transaction: OutboxTransaction, earlier?: Promise<unknown>) {
+    this.earlier = earlier;
     const id = randomUUID();
     this.#transaction = transaction;
     // A session never forgets a setting's name, so calls share sixteen. That keeps each list of marks short.
@@ -71,6 +76,14 @@ export class MarkedTransaction {
   /** By default a write removes the mark, so that the list stays short in a transaction with many calls. */
   allowSeveralWrites(): void {
     this.#keepsMark = true;
+  }
+
+  /**
+   * A write that another follows replaces the mark with a new one. If a rollback to a savepoint undoes that write, the
+   * next one then fails, and does not hide the loss.
+   */
+  setHasNextWrite(hasNext: boolean): void {
+    this.#nextId = hasNext ? `${this.#mark[1][0]}${randomUUID().slice(1)}` : undefined;
   }
 
   /** A call that fails before it writes awaits this, so that it leaves no statement running on the connection. */
@@ -92,6 +105,7 @@ export class MarkedTransaction {
    */
   async write(statementOf: StatementOf, values: readonly AppendValue[], server?: KnownServer): Promise<void> {
     const markRows = rowCountOf(await this.#marking);
+    if (this.earlier !== undefined) await this.earlier;
     // A late write may run in an unrelated transaction, which an error would abort. So it fails on the server only if
     // the adapter hides the number of rows.
     if (markRows !== MARK_ROWS && markRows !== SERIALIZABLE_MARK_ROWS) {
@@ -107,6 +121,11 @@ export class MarkedTransaction {
       return this.#noteWrite();
     await this.#assertMarked();
     throw new OtherServerError();
+  }
+
+  /** Like {@link write}, for a statement whose only parameter is a JSON array of rows. */
+  async writeRows(statementOf: StatementOf, rows: readonly object[], server: KnownServer): Promise<void> {
+    return this.write(statementOf, [JSON.stringify(rows)], server);
   }
 
   async #setMark(): Promise<unknown> {
@@ -132,17 +151,22 @@ export class MarkedTransaction {
     // Some adapters need the parameters in the order of the text.
     const serverColumn = server === undefined ? '' : `, $${all.length}::pg_catalog.text AS server`;
     const isOnServer = server === undefined ? '' : `AND ${THIS_SERVER} = server`;
-    const useMark = this.#isOvertaken ? replaceMark(RECEIPT) : REMOVE_MARK;
+    if (this.#nextId !== undefined) all.push(this.#nextId);
+    const nextColumn = this.#nextId === undefined ? '' : `, $${all.length}::pg_catalog.text AS next_id`;
+    const endMark = this.#isOvertaken ? replaceMark(RECEIPT) : REMOVE_MARK;
+    const useMark = this.#nextId === undefined ? endMark : replaceMark('next_id');
     const isMarked = `(SELECT CASE WHEN ${HAS_MARK} ${isOnServer}
       THEN ${this.#keepsMark ? 'true' : useMark}
-      ELSE ${otherwise} END FROM ${callAt(values.length + 1, serverColumn)})`;
+      ELSE ${otherwise} END FROM ${callAt(values.length + 1, serverColumn + nextColumn)})`;
     return rowCountOf(await this.#transaction.query(statementOf(isMarked), all));
   }
 
   #noteWrite(): void {
+    const [setting, id] = this.#mark;
+    this.#mark = [setting, this.#nextId ?? id];
     if (this.#keepsMark || this.#scope?.isOpen !== true) return;
     this.#scope.finishedWrites ??= new RemovedMarks();
-    this.#scope.finishedWrites.add(this.#mark[1], this.#isOvertaken);
+    this.#scope.finishedWrites.add(id, this.#isOvertaken && this.#nextId === undefined);
   }
 
   async #assertMarked(): Promise<void> {

@@ -14,7 +14,7 @@ import {
   type StagingTransaction,
   type StagedMessages,
 } from '../../core/index.js';
-import { isTransaction, MarkedTransaction, missingTransaction } from '../../transactions/index.js';
+import { isTransaction, missingTransaction, SharedWrites } from '../../transactions/index.js';
 import { textArray } from './array-values.js';
 import type { LogContext } from './postgres.topic-log.js';
 import { publishAhead } from './staged-ahead.js';
@@ -78,6 +78,7 @@ export class PostgresStaging implements Staging {
   /** The queues whose rows are being published or settled. No pass reads further rows of them, to keep their order. */
   private readonly busy = new Map<string, Publish>();
   private readonly server = new KnownServer((text) => this.context.database.query(text));
+  private readonly writes = new SharedWrites();
   /** The incarnation in which {@link server} was last read. */
   private incarnation: string | undefined;
 
@@ -96,14 +97,16 @@ export class PostgresStaging implements Staging {
         FROM json_array_elements($1::text::json) WITH ORDINALITY AS given (item, n) WHERE ${isMarked} ORDER BY n
         RETURNING 1)
       SELECT 1 AS n FROM inserted LIMIT 1`;
-    const marked = new MarkedTransaction(transaction);
     // A schema may be asynchronous, so the mark comes first.
-    const messages = await validated().finally(() => marked.idle());
-    if (messages.length === 0) return;
+    const writer = this.writes.join(transaction);
     try {
-      await marked.write(insert, [JSON.stringify(messages)], this.server);
-    } catch (error) {
-      throw stagingFailure(error, schema);
+      const messages = await validated();
+      if (messages.length === 0) return;
+      await writer.writeRows(insert, messages, this.server).catch((error: unknown) => {
+        throw stagingFailure(error, schema);
+      });
+    } finally {
+      await writer.idle();
     }
   }
 

@@ -1,6 +1,6 @@
 import type { WaitSignal } from '../../common/async/index.js';
 import type { StagingTransaction } from '../../core/index.js';
-import type { MarkedTransaction } from '../../transactions/index.js';
+import type { MarkedTransaction, RowWriter } from '../../transactions/index.js';
 import type { ArgumentsOf, OperationName, ResultOf } from './operations.js';
 import type { EventId, StoredCompletion } from './rules/index.js';
 import type { Allowance, QueueLimits } from './state/index.js';
@@ -73,7 +73,7 @@ export interface AttemptId {
 /** Writes that commit or roll back with the application's own transaction. */
 export interface JobTransactions {
   /** Like a client of the store, but only for `addJobs` and `addFlow`. A job without an id gets a UUID. */
-  client(transaction: MarkedTransaction, limits: QueueLimits): QueueCall;
+  client(transaction: RowWriter, limits: QueueLimits): QueueCall;
   complete(transaction: MarkedTransaction, attempt: AttemptId, completion: StoredCompletion): Promise<void>;
   /** Whether this open transaction has added a child of the job. */
   hasAddedChild(transaction: StagingTransaction, queue: string, id: string): Promise<boolean>;

@@ -2,7 +2,7 @@ import { endsWithin } from '../../common/async/index.js';
 import { KnownServer, OtherServerError, serverErrorOf, SqlState } from '../../common/postgres/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import { writeFailure } from '../../engines/postgres/queues/index.js';
-import { type MarkedTransaction, missingTransaction } from '../../transactions/index.js';
+import { type MarkedTransaction, missingTransaction, type RowWriter } from '../../transactions/index.js';
 import type { AttemptId, StoredCompletion } from '../model/index.js';
 import { stringify } from '../protocol/index.js';
 import { childrenLinkOf } from './intake-links.js';
@@ -42,12 +42,15 @@ export class IntakeWriter {
     this.server = new KnownServer((text) => database.query(text, []));
   }
 
-  async add(transaction: MarkedTransaction, call: GivenCall): Promise<PreparedCall> {
+  async add(transaction: RowWriter, call: GivenCall): Promise<PreparedCall> {
     const identity = await this.database.identity();
     const prepared = prepareCall(call, this.database);
     const parents = JSON.stringify(Object.fromEntries(prepared.parentLinks.map((link) => [link, true])));
-    const values = [identity, ...valuesOf(prepared), parents];
-    await this.#runIn(transaction, 'add jobs', 'job_add_dated($1, $2, $3, $4)', values, grantsToAdd);
+    const [keys, json] = valuesOf(prepared);
+    const rows = [{ identity, keys, json, parents }];
+    await this.#explained('add jobs', grantsToAdd, (schema) =>
+      transaction.writeRows((isMarked) => addAll(schema, isMarked), rows, this.server),
+    );
     return prepared;
   }
 
@@ -59,12 +62,9 @@ export class IntakeWriter {
     // that add or complete jobs. So the node searches on its own connection.
     const hasChildren = (await transaction.isSerializable()) ? await this.#hasOpenChildren(job) : NOT_CHECKED;
     const values = [identity, ...job, escaped(token), String(attemptsStarted), JSON.stringify(completion), hasChildren];
-    await this.#runIn(
-      transaction,
-      `complete job ${id}`,
-      'job_complete_checked($1, $2, $3, $4, $5, $6, $7, $8)',
-      values,
-      grantsToComplete,
+    const call = 'job_complete_checked($1, $2, $3, $4, $5, $6, $7, $8)';
+    await this.#explained(`complete job ${id}`, grantsToComplete, (schema) =>
+      transaction.write((isMarked) => `SELECT "${schema}".${call} WHERE ${isMarked}`, values, this.server),
     );
   }
 
@@ -94,17 +94,16 @@ export class IntakeWriter {
     return row?.[0] as string;
   }
 
-  async #runIn(
-    transaction: MarkedTransaction,
+  /** Runs a write in the application's transaction, and names the cause of its failure. */
+  async #explained(
     what: string,
-    call: string,
-    values: readonly string[],
     grantsOf: (schema: string) => string[],
+    write: (schema: string) => Promise<void>,
   ): Promise<void> {
     const { database } = this;
     const { schema } = database.database.options;
     try {
-      await transaction.write((isMarked) => `SELECT "${schema}".${call} WHERE ${isMarked}`, values, this.server);
+      await write(schema);
     } catch (error) {
       // The schema may have been created again since this node has read its identity.
       if (serverErrorOf(error).sqlState === OTHER_DATABASE) database.reopen();
@@ -115,6 +114,13 @@ export class IntakeWriter {
       throw new MmmqError(code, `cannot ${what} in this transaction: ${reason}`, { cause: error });
     }
   }
+}
+
+/** PostgreSQL calls a volatile function of the select list in the order of the rows. */
+function addAll(schema: string, isMarked: string): string {
+  return `SELECT "${schema}".job_add_dated(item ->> 'identity', item ->> 'keys', item ->> 'json', item ->> 'parents')
+    FROM pg_catalog.json_array_elements($1::pg_catalog.text::pg_catalog.json) WITH ORDINALITY AS given (item, n)
+    WHERE ${isMarked} ORDER BY n`;
 }
 
 /** The arguments of `job_add` after the identity. */

@@ -7,7 +7,7 @@ import {
   pause,
   setTimeout,
 } from '../../common/async/index.js';
-import type { MarkedTransaction } from '../../transactions/index.js';
+import type { MarkedTransaction, RowWriter } from '../../transactions/index.js';
 import {
   type AttemptId,
   type CallId,
@@ -110,7 +110,7 @@ export class Intake implements JobTransactions {
     return this.#writer.server.refresh();
   }
 
-  client(transaction: MarkedTransaction, limits: QueueLimits): QueueCall {
+  client(transaction: RowWriter, limits: QueueLimits): QueueCall {
     return async (name, queue, ...args) => {
       const { stored, result } = await this.#writer.add(transaction, { name, queue, args, limits });
       this.#expect(stored);
