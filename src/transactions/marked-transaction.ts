@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { serverErrorOf, SqlState } from '../common/postgres/database-errors.js';
 import { type KnownServer, OtherServerError, THIS_SERVER } from '../common/postgres/known-server.js';
-import { CALL_OUTLIVED, missingTransaction } from './no-transaction.js';
+import { CALL_OUTLIVED, markFailure, missingTransaction } from './no-transaction.js';
 import { type FinishedWrites, scopeContext } from './transaction-scope.js';
 import type { AppendValue, OutboxTransaction } from './transaction.port.js';
 
@@ -131,9 +131,13 @@ export class MarkedTransaction {
   async #setMark(): Promise<unknown> {
     const depthOf = (): number => this.#transaction.nestingDepth?.() ?? 0;
     const depth = depthOf();
-    const result = await this.#transaction.query(SET_MARK, this.#mark);
-    this.#isOvertaken = depthOf() > depth;
-    return result;
+    try {
+      const result = await this.#transaction.query(SET_MARK, this.#mark);
+      this.#isOvertaken = depthOf() > depth;
+      return result;
+    } catch (error) {
+      throw markFailure(error);
+    }
   }
 
   /**

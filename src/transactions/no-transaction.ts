@@ -52,3 +52,20 @@ export function missingTransaction(error: unknown): string | undefined {
   const hasEnded = text.includes(CALL_OUTLIVED) || CLOSED_HANDLE.some((pattern) => pattern.test(text));
   return hasEnded ? TRANSACTION_ENDED : undefined;
 }
+
+/** PostgreSQL's own errors that mention syntax. An adapter has then changed the statement. */
+const POSTGRES_SYNTAX_STATES: ReadonlySet<string | undefined> = new Set(['42601', '22P02']);
+
+/** Explains the failure of a call's first statement, which is fixed and valid on every PostgreSQL. */
+export function markFailure(error: unknown): unknown {
+  const { sqlState, text } = serverErrorOf(error);
+  if (!/\bsyntax\b/i.test(text) || POSTGRES_SYNTAX_STATES.has(sqlState)) return error;
+  return new MmmqError(
+    ErrorCode.INVALID_VALUE,
+    'the transaction is not on PostgreSQL, but on another database such as MySQL, so nothing was stored. Events and ' +
+      "jobs can join only a transaction in the store's database. Do not give this one to trackTransactions, " +
+      'withTransaction or currentTransaction, or wrap the call in withoutTransaction ' +
+      '(docs/start/transactions.md#limits)',
+    { cause: error },
+  );
+}
