@@ -1,12 +1,13 @@
 import type { Job, Queue } from 'bullmq';
 import type { Kysely } from 'kysely';
-import type { MessageDraft, TransactionalPublisher } from 'mmmq';
+import { type MessageDraft, trackTransactions, type TransactionalPublisher } from 'mmmq';
 import { completeInTransaction, inTransaction } from 'mmmq/bullmq';
 import { kyselyTransactions, sequelizeTransactions } from 'mmmq/inbox';
 import { kyselyTransaction, type OutboxTransaction, sequelizeTransaction } from 'mmmq/outbox';
 import { defineTopic } from 'mmmq/producer';
 import type { Pool } from 'pg';
 import type { Sequelize } from 'sequelize';
+import type { DataSource } from 'typeorm';
 
 const order = defineTopic<{ id: number }>('order');
 const note = defineTopic<string>('note');
@@ -50,4 +51,10 @@ export async function adapters(db: Kysely<{ orders: { id: number } }>, pool: Poo
   await sequelize.transaction(async (transaction) => sequelizeTransaction(transaction));
   sequelizeTransaction(sequelize);
   sequelizeTransactions(sequelize);
+}
+
+export function tracked(source: DataSource, sequelize: Sequelize): DataSource {
+  // @ts-expect-error it needs withTransaction
+  trackTransactions(sequelize);
+  return trackTransactions(source);
 }

@@ -27,6 +27,8 @@ export interface TransactionLibrary<Handle = unknown> {
   readonly abortsOthers?: boolean;
   /** What the application uses outside a transaction, if the adapter can tell that from a transaction. */
   readonly client?: unknown;
+  /** What `trackTransactions` takes, if it supports the library. */
+  readonly trackable?: unknown;
   transaction(work: Work<Handle>): Promise<unknown>;
   savepoint(handle: Handle, work: Work<Handle>): Promise<unknown>;
   /** Runs a statement of the application, without the adapter. */
@@ -170,6 +172,7 @@ export const TRANSACTION_LIBRARIES = available<(url: string, connections?: numbe
         run: (manager, text) => manager.query(text),
         adapt: typeOrmTransaction,
         client: source.manager,
+        trackable: source,
         close: () => source.destroy(),
       };
     },
@@ -255,6 +258,7 @@ export const TRANSACTION_LIBRARIES = available<(url: string, connections?: numbe
         run,
         adapt: prismaTransaction,
         client: generated.client,
+        trackable: generated.client,
         close: () => close(generated),
       };
     },
@@ -269,6 +273,7 @@ export const TRANSACTION_LIBRARIES = available<(url: string, connections?: numbe
         run: (tx, text) => tx.execute(tx.raw.sql([text]).affectedCount().build()),
         adapt: prismaTransaction,
         client: db,
+        trackable: db,
         close: () => db.close(),
       };
     },

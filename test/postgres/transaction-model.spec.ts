@@ -32,6 +32,8 @@ interface Call {
   readonly timing: 'awaited' | 'unawaited' | 'soon' | 'late';
   readonly route: 'joined' | 'withoutTransaction' | 'NotSupported';
   readonly delayMs: number;
+  /** How many such calls begin together, and so share their statements. */
+  readonly count: number;
 }
 
 /** A transaction or a savepoint. */
@@ -41,7 +43,7 @@ interface Block {
 }
 
 interface Request extends Block {
-  readonly mode: 'trackTransactions' | 'withTransaction' | 'untracked';
+  readonly mode: 'client' | 'trackTransactions' | 'withTransaction' | 'untracked';
 }
 
 /** What a caller was told, and what the model expects. */
@@ -59,6 +61,7 @@ const anyCall = record({
   timing: constantFrom('awaited', 'unawaited', 'soon', 'late'),
   route: constantFrom('joined', 'joined', 'joined', 'joined', 'withoutTransaction', 'NotSupported'),
   delayMs: integer({ min: 0, max: 8 }),
+  count: constantFrom(1, 1, 3),
 });
 const anySavepoint = record({ steps: array(anyCall, { minLength: 1, maxLength: 3 }), commits: boolean() });
 const anyRequest = record({
@@ -124,17 +127,23 @@ function hostOf(library: TransactionLibrary, isTracked: boolean) {
   return new TransactionHost((isTracked ? trackTransactions(adapter) : adapter).optionsFactory() as never);
 }
 
+/** False for Prisma 6, whose savepoints are plain statements. */
+function hasNestedCallback(handle): boolean {
+  return (handle.$transaction ?? handle.transaction) !== undefined;
+}
+
 /** Replaces what the manual rules out in this mode. */
 function allowed(call: Call, mode: Request['mode']): Call {
   if (mode === 'trackTransactions') return call;
   const isTooLate = call.timing === 'soon' || (call.timing === 'late' && mode === 'untracked');
   const route = call.route === 'NotSupported' ? 'withoutTransaction' : call.route;
+  if (mode === 'client') return { ...call, route };
   return { ...call, route, timing: isTooLate ? 'unawaited' : call.timing };
 }
 
 function mustResolve({ route, timing }: Call, mode: Request['mode'], commits: boolean): boolean | undefined {
   if (route !== 'joined' || timing === 'awaited') return true;
-  if (timing === 'late') return mode === 'trackTransactions' && commits;
+  if (timing === 'late') return (mode === 'trackTransactions' || mode === 'client') && commits;
   return mode !== 'untracked' && commits ? true : undefined;
 }
 
@@ -160,14 +169,18 @@ async function runRequest(library: TransactionLibrary, request: Request, number:
     };
     const outcome = routes[call.route]().catch((error: unknown) => error);
     told.push({ id, outcome, isKept: commits || call.route !== 'joined', resolves: mustResolve(call, mode, commits) });
-    if (call.timing === 'unawaited') begun.push(outcome);
+    if (call.timing === 'unawaited' || call.timing === 'soon') begun.push(outcome);
     return outcome;
   };
 
   const open = (outer: unknown, work: (handle: unknown) => Promise<void>): Promise<unknown> => {
-    if (mode !== 'withTransaction') return host.withTransaction(Propagation.Nested, () => work(host.tx));
+    if (mode === 'trackTransactions' || mode === 'untracked')
+      return host.withTransaction(Propagation.Nested, () => work(host.tx));
     const joined = (handle: unknown) => withTransaction(library.adapt(handle), () => work(handle));
-    return outer === undefined ? library.transaction(joined) : library.savepoint(outer, joined);
+    // A tracked client also meets callbacks that still use `withTransaction`.
+    const isPlain = mode === 'client' && number % 3 !== 0 && (outer === undefined || hasNestedCallback(outer));
+    const callback = isPlain ? work : joined;
+    return outer === undefined ? library.transaction(callback) : library.savepoint(outer, callback);
   };
 
   const runBlock = (block: Block, outer?: unknown): Promise<unknown> =>
@@ -176,11 +189,13 @@ async function runRequest(library: TransactionLibrary, request: Request, number:
       for (const step of block.steps) {
         if ('steps' in step) {
           // Only `trackTransactions` sees a savepoint before it opens.
-          if (mode !== 'trackTransactions') await Promise.all(begun);
+          const isSeen = mode === 'trackTransactions' || (mode === 'client' && hasNestedCallback(handle));
+          if (!isSeen) await Promise.all(begun);
           await runBlock(step, handle);
         } else {
-          const outcome = makeCall(allowed(step, mode), request.commits && block.commits);
-          if (step.timing === 'awaited') await outcome;
+          const call = () => makeCall(allowed(step, mode), request.commits && block.commits);
+          const outcomes = Array.from({ length: step.count }, call);
+          if (step.timing === 'awaited') await Promise.all(outcomes);
         }
       }
       if (!block.commits) throw DECLINED;
@@ -191,14 +206,31 @@ async function runRequest(library: TransactionLibrary, request: Request, number:
   return told;
 }
 
+async function expectAsTold(library: TransactionLibrary, requests: readonly Request[]): Promise<void> {
+  received.length = 0;
+  await Promise.all([queue.drain(), client.query('TRUNCATE orders')]);
+  const told = (await Promise.all(requests.map((request, number) => runRequest(library, request, number)))).flat();
+
+  const expected: string[] = [];
+  for (const { id, outcome, isKept, resolves } of told) {
+    const error = await outcome;
+    if (resolves ?? error === undefined) expect({ id, error }).toEqual({ id, error: undefined });
+    else expect(`${id}: ${error}`).toMatch(/nothing was (stored|written)/);
+    if (error === undefined && isKept) expected.push(id);
+  }
+  await untilDelivered(app, { timeoutMs: 60_000 });
+  const jobs = await queue.getJobs();
+  expect([...received, ...jobs.map((job) => job.name)].sort()).toEqual(expected.sort());
+  const { rows } = await client.query('SELECT id FROM orders ORDER BY id');
+  expect(rows).toEqual(requests.flatMap(({ commits }, id) => (commits ? [{ id }] : [])));
+}
+
 describe.each(Object.keys(TRANSACTION_LIBRARIES))('concurrent requests through %s', (name) => {
   let library: TransactionLibrary;
   beforeAll(async () => {
     library = await TRANSACTION_LIBRARIES[name]!(url, CONNECTIONS);
     const host = hostOf(library, false);
     currentTransaction = () => (host.isTransactionActive() ? library.adapt(host.tx) : undefined);
-    received.length = 0;
-    await Promise.all([queue.drain(), client.query('TRUNCATE orders')]);
   });
   afterAll(() => library.close());
 
@@ -208,20 +240,7 @@ describe.each(Object.keys(TRANSACTION_LIBRARIES))('concurrent requests through %
       numRuns: REQUESTS,
       unbiased: true,
     }).filter(({ mode }) => mode !== 'untracked' || !library.abortsOthers);
-    const told = (await Promise.all(requests.map((request, number) => runRequest(library, request, number)))).flat();
-
-    const expected: string[] = [];
-    for (const { id, outcome, isKept, resolves } of told) {
-      const error = await outcome;
-      if (resolves ?? error === undefined) expect({ id, error }).toEqual({ id, error: undefined });
-      else expect(`${id}: ${error}`).toMatch(/nothing was (stored|written)/);
-      if (error === undefined && isKept) expected.push(id);
-    }
-    await untilDelivered(app, { timeoutMs: 60_000 });
-    const jobs = await queue.getJobs();
-    expect([...received, ...jobs.map((job) => job.name)].sort()).toEqual(expected.sort());
-    const { rows } = await client.query('SELECT id FROM orders ORDER BY id');
-    expect(rows).toEqual(requests.flatMap(({ commits }, id) => (commits ? [{ id }] : [])));
+    await expectAsTold(library, requests);
   }, 120_000);
 
   it('do not commit without required work that a savepoint of their own has overtaken', async () => {
@@ -253,4 +272,17 @@ describe.each(Object.keys(TRANSACTION_LIBRARIES))('concurrent requests through %
     if (error !== undefined) expect(String(error)).toContain('has undone an event');
     expect(received).toEqual(error === undefined ? ['released', 'declined'] : ['released']);
   });
+
+  // This comes last, because nothing undoes the tracking.
+  if (!/TypeORM|Prisma/.test(name)) return;
+
+  it(`store what each caller was told if the client is tracked, alone or with its adapter (seed ${SEED})`, async () => {
+    trackTransactions(library.trackable);
+    const requests = sample<Request>(anyRequest, { seed: SEED - name.length, numRuns: REQUESTS, unbiased: true });
+    const modeOf = (number: number) => (number % 4 === 0 ? 'trackTransactions' : 'client');
+    await expectAsTold(
+      library,
+      requests.map((request, number) => ({ ...request, mode: modeOf(number) })),
+    );
+  }, 120_000);
 });
