@@ -1,7 +1,7 @@
 import { Logger } from '@nestjs/common';
 import type { JSONWebKeySet, createLocalJWKSet } from 'jose';
 import type { Clock } from '../../common/async/index.js';
-import { USER_AGENT } from '../../common/http-client/index.js';
+import { responseText, USER_AGENT } from '../../common/http-client/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { errorMessage } from '../../core/index.js';
 import { readText, type JwtSettings } from '../settings/index.js';
@@ -89,7 +89,7 @@ export class KeySet {
       redirect: 'manual',
       signal: AbortSignal.timeout(FETCH_TIMEOUT_MS),
     });
-    const text = await response.text();
+    const text = await responseText(response.body);
     if (response.status !== 200) throw new Error(`the response has the status ${response.status}`);
     return text;
   }

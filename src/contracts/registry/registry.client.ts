@@ -1,14 +1,11 @@
-import { request as httpRequest, type IncomingMessage } from 'node:http';
-import { request as httpsRequest } from 'node:https';
 import { untilAborted } from '../../common/async/index.js';
-import { USER_AGENT } from '../../common/http-client/index.js';
+import { requestOnce, responseText, USER_AGENT } from '../../common/http-client/index.js';
 import { parseJson } from '../../common/json/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import type { EnvelopeSchema, Fields } from './codec.js';
 import { authorizationOf, type RegistrySettings } from './registry.options.js';
 
 export const MAX_SCHEMA_ID = 2 ** 31 - 1;
-const MAX_RESPONSE_BYTES = 8 * 1024 * 1024;
 const MAX_QUOTED_CHARACTERS = 500;
 const MEDIA_TYPE = 'application/vnd.schemaregistry.v1+json';
 /** Values of `error_code`. A 404 without one comes from a wrong URL or a proxy, and says nothing about a schema. */
@@ -122,18 +119,8 @@ export class RegistryClient {
         ...extra,
         ...authorization,
       };
-      const request = url.startsWith('https:') ? httpsRequest : httpRequest;
-      // Requests are rare, so no connection is kept and there is nothing to close.
-      const options = { ...tls, method, headers, signal, agent: false, rejectUnauthorized: true };
-      const response = await new Promise<IncomingMessage>((resolve, reject) => {
-        request(`${url}${path}`, options, resolve).on('error', reject).end(JSON.stringify(body));
-      });
-      let text = '';
-      for await (const chunk of response.setEncoding('utf8')) {
-        text += String(chunk);
-        if (text.length > MAX_RESPONSE_BYTES) throw new Error(`the response exceeds ${MAX_RESPONSE_BYTES} bytes`);
-      }
-      const parsed = parseJson(text);
+      const response = await requestOnce(`${url}${path}`, { ...tls, method, headers, signal }, JSON.stringify(body));
+      const parsed = parseJson(await responseText(response));
       return { status: response.statusCode ?? 0, body: typeof parsed === 'object' ? { ...parsed } : {} };
     } catch (cause) {
       const reason = timeout.aborted ? `no response within ${timeoutMs} ms` : errorMessage(cause);

@@ -1,7 +1,5 @@
-import { request as httpRequest, type IncomingMessage } from 'node:http';
-import { request as httpsRequest } from 'node:https';
 import { systemClock, type Clock } from '../../common/async/index.js';
-import { USER_AGENT } from '../../common/http-client/index.js';
+import { requestOnce, responseText, USER_AGENT } from '../../common/http-client/index.js';
 import { parseJson } from '../../common/json/index.js';
 import { KafkaRequestError, KafkaRequestFailure } from '../protocol/index.js';
 import { isToken, MAX_TOKEN_BYTES, TOKEN_TIMEOUT_MS, tokenUnavailable } from './access-token.js';
@@ -73,7 +71,7 @@ export class TokenEndpoint {
   }
 }
 
-/** Follows no redirect, which could send the secret elsewhere. A body over the limit is cut off. */
+/** A body over the limit counts as empty. */
 async function post({
   url,
   clientId,
@@ -81,12 +79,10 @@ async function post({
   scope,
   ca,
 }: TokenRequest): Promise<{ readonly status: number; readonly body: string }> {
-  const request = new URL(url).protocol === 'https:' ? httpsRequest : httpRequest;
   const client = Buffer.from(`${encodeURIComponent(clientId)}:${encodeURIComponent(clientSecret)}`).toString('base64');
   const form = new URLSearchParams({ grant_type: 'client_credentials', ...(scope === undefined ? {} : { scope }) });
   const options = {
     method: 'POST',
-    agent: false,
     signal: AbortSignal.timeout(TOKEN_TIMEOUT_MS),
     headers: {
       accept: 'application/json',
@@ -94,17 +90,13 @@ async function post({
       'content-type': 'application/x-www-form-urlencoded',
       'user-agent': USER_AGENT,
     },
-    rejectUnauthorized: true,
     ...(ca === undefined ? {} : { ca }),
   };
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    request(url, options, resolve).on('error', reject).end(form.toString());
+  const response = await requestOnce(url, options, form.toString());
+  const body = await responseText(response, 2 * MAX_TOKEN_BYTES).catch((error: unknown) => {
+    if (error instanceof RangeError) return '';
+    throw error;
   });
-  let body = '';
-  for await (const chunk of response.setEncoding('utf8')) {
-    body += String(chunk);
-    if (body.length > 2 * MAX_TOKEN_BYTES) break;
-  }
   return { status: response.statusCode ?? 0, body };
 }
 

@@ -1,4 +1,4 @@
-import { USER_AGENT } from '../../common/http-client/index.js';
+import { responseText, USER_AGENT } from '../../common/http-client/index.js';
 import { parseJson } from '../../common/json/index.js';
 import { basicAuthorizationOf, errorMessage, InvalidValueError } from '../../core/index.js';
 import { CdcError } from './cdc.error.js';
@@ -109,7 +109,7 @@ export class ConnectClient {
         signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(this.signal ? [this.signal] : [])]),
         ...(body === undefined ? {} : { body: JSON.stringify(body) }),
       });
-      return { status: response.status, text: await response.text() };
+      return { status: response.status, text: await responseText(response.body) };
     } catch (error) {
       const reason = errorMessage((error as Error).cause ?? error);
       throw new ConnectUnavailableError(`Kafka Connect at ${this.url} does not respond: ${reason}`, { cause: error });
