@@ -216,6 +216,8 @@ describe('a fault of PostgreSQL', () => {
     await publish('in-flight').expect(503);
     await untilTrue(async () => (await http().get('/health/ready')).status === 503);
     await publish('rejected').expect(503);
+    // A restart would not bring the database back.
+    await http().get('/health/live').expect(200);
     through.proxy.heal();
     await untilTrue(async () => (await http().get('/health/ready')).status === 200);
     await untilTrue(async () => (await publish('in-flight')).status === 200);
