@@ -40,6 +40,8 @@ export interface SideSuspect {
  * claimed. The two arrive in either order.
  */
 export class DispatcherRun {
+  /** Rises whenever the backoffs are ended, so that a task can end its own. */
+  nudges = 0;
   private readonly group: WorkerGroup;
   /** That of the requests outside the live order. */
   private readonly sideShare: Share;
@@ -154,6 +156,7 @@ export class DispatcherRun {
 
   /** Ends the backoff of one topic, or of all. */
   nudge(topic?: string): void {
+    this.nudges += 1;
     if (this.isSending) this.group.pacer?.probeNow();
     if (topic !== undefined) this.running.get(topic)?.nudge();
     else for (const worker of this.running.values()) worker.nudge();

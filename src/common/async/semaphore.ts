@@ -31,6 +31,10 @@ export class Semaphore {
     return this.free > 0;
   }
 
+  get hasWaiters(): boolean {
+    return this.waiting.size + this.urgent.size > 0;
+  }
+
   /**
    * Runs `work` with one permit. It starts synchronously if a permit is free.
    * @throws the signal's reason if it cancels the wait, or what `work` throws

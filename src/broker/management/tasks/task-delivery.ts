@@ -30,11 +30,11 @@ export interface DeliveryRuntime {
 }
 
 /** A step starts no send after this time, so that progress shows and other tasks get their turn. */
-const STEP_MS = 250;
+export const STEP_MS = 250;
 /** The failed attempts that a dead letter lists. */
 const MAX_HISTORY = 10;
 
-/** The failed attempts at the task's first unfinished item. */
+/** The failed attempts at an unfinished item. */
 interface Head {
   readonly offset: number;
   attempts: number;
@@ -51,7 +51,8 @@ interface Head {
  */
 export class TaskDelivery {
   readonly suspects: TaskSuspects;
-  private head: Head | undefined;
+  /** By offset. In order, only the first unfinished item has one. */
+  private readonly heads = new Map<number, Head>();
 
   constructor(
     private readonly progress: TaskProgress,
@@ -66,7 +67,11 @@ export class TaskDelivery {
   /** Counts the dead letter that an earlier runner wrote after its last commit, if there is one. */
   async recover(): Promise<void> {
     const refused = await this.waits.retry('cannot read the dead letters', () => this.findOwnLetter());
-    if (refused !== undefined) this.progress.replace(refused);
+    if (refused === undefined) return;
+    const { cursor } = this.progress;
+    this.progress.replace(refused);
+    // Earlier letters of a concurrent redrive may be unfinished.
+    if (this.record.sending !== undefined) this.progress.cursor = cursor;
   }
 
   /** Sends items in order, until one has to wait. */
@@ -100,6 +105,28 @@ export class TaskDelivery {
     }
   }
 
+  /**
+   * Sends one item while others may be in flight. It changes no progress, which is left to {@link settle}.
+   * @returns undefined if the task has stopped waiting for the response
+   */
+  sendBesideOthers(item: TaskItem, sender: TaskSender): Promise<Verdicts | undefined> {
+    const head = this.headAt(item.offset);
+    head.attempts += 1;
+    return untilAborted(sender.send([item], head, this.waits.ending), this.waits.abandoning);
+  }
+
+  /** Call it for one item at a time. @returns whether the item is finished */
+  async settle(item: TaskItem, verdicts: Verdicts, sender: TaskSender): Promise<boolean> {
+    if (verdicts.other !== undefined) return await this.handleRefusal(item, verdicts, sender);
+    this.progress.succeed(item.offset);
+    return true;
+  }
+
+  /** Drops the attempts of a finished item. */
+  forget(offset: number): void {
+    this.heads.delete(offset);
+  }
+
   /** @returns undefined if the task has stopped waiting for the response */
   private async send(sender: TaskSender, items: readonly TaskItem[], crashes: number): Promise<Verdicts | undefined> {
     const { suspects } = this;
@@ -127,7 +154,7 @@ export class TaskDelivery {
   }
 
   /** Tells whether the task may send now, and if so counts the send against its rate. */
-  private async takeTurn({ dispatcher }: TaskSender): Promise<boolean> {
+  async takeTurn({ dispatcher }: TaskSender): Promise<boolean> {
     const { waits } = this;
     const { perSecond } = this.record;
     if (!(await waits.isTurn()) || waits.ending.aborted) return false;
@@ -221,8 +248,10 @@ export class TaskDelivery {
   }
 
   private headAt(offset: number): Head {
-    if (this.head?.offset !== offset) this.head = { offset, attempts: 0, nacks: 0, invalid: 0, history: [] };
-    return this.head;
+    const head = this.heads.get(offset) ?? { offset, attempts: 0, nacks: 0, invalid: 0, history: [] };
+    if (this.progress.isInOrder) this.heads.clear();
+    this.heads.set(offset, head);
+    return head;
   }
 
   private get record(): TaskRecord {

@@ -18,6 +18,9 @@ export class TaskProgress {
   /** The first unfinished offset, which may be ahead of the record. */
   cursor: number;
   suspect: TaskRecord['suspect'];
+  sending: TaskRecord['sending'];
+  /** While it is false, items finish in any order, and the caller moves the cursor. */
+  isInOrder = true;
   private delivered = 0;
   private failed = 0;
   private resolved: [from: number, to: number][] = [];
@@ -32,10 +35,18 @@ export class TaskProgress {
     this.version = version;
     this.cursor = record.cursor;
     this.suspect = record.suspect;
+    this.sending = record.sending;
+  }
+
+  /** The number of finished items, committed or not. */
+  get finished(): number {
+    return this.record.delivered + this.record.failed + this.delivered + this.failed;
   }
 
   get hasChanged(): boolean {
-    return this.cursor !== this.record.cursor || this.suspect !== this.record.suspect;
+    const { cursor, suspect, sending } = this.record;
+    if (this.delivered + this.failed > 0) return true;
+    return this.cursor !== cursor || this.suspect !== suspect || this.sending?.join() !== sending?.join();
   }
 
   /** The message was acknowledged, or the letter is discarded. */
@@ -53,7 +64,7 @@ export class TaskProgress {
   /** The entries cannot be delivered. Dead letters among them stay open. */
   fail(offset: number, count = 1): void {
     this.failed += count;
-    this.cursor = offset + count;
+    if (this.isInOrder) this.cursor = offset + count;
   }
 
   /**
@@ -79,6 +90,7 @@ export class TaskProgress {
       lettersFrom: log.nextOffset,
       resolved: this.resolved,
       suspect: this.suspect,
+      sending: state === 'running' ? this.sending : undefined,
     };
     this.version = await this.control.put(`${TASKS_PREFIX}${record.id}`, next, { ifVersion: this.version });
     this.record = next;
@@ -93,13 +105,15 @@ export class TaskProgress {
     const { cursor, log } = this;
     const { kind, end, offsets, countedTo = 0 } = this.record;
     if (kind === 'replay') return end - cursor;
+    // These letters count as open until the commit.
+    const ahead = this.resolved.reduce((sum, [from, to]) => sum + log.countOpen(Math.max(from, cursor), to), 0);
     if (offsets !== undefined)
-      return offsets.filter((offset) => offset >= cursor && log.states.stateOf(offset) === 'open').length;
-    return cursor < countedTo ? undefined : log.countOpen(cursor, end);
+      return offsets.filter((offset) => offset >= cursor && log.states.stateOf(offset) === 'open').length - ahead;
+    return cursor < countedTo ? undefined : log.countOpen(cursor, end) - ahead;
   }
 
   private resolve(offset: number): void {
-    this.cursor = offset + 1;
+    if (this.isInOrder) this.cursor = offset + 1;
     if (this.record.kind === 'replay') return;
     const last = this.resolved.at(-1);
     if (last?.[1] === offset) last[1] = offset + 1;

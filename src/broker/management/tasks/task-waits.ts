@@ -8,7 +8,7 @@ export type TaskLogger = Record<'log' | 'warn' | 'error', (text: string) => void
 
 export const STORAGE_BACKOFF: Backoff = { initialMs: 100, maxMs: 10_000 };
 /** How often a waiting task looks whether its dispatcher was paused, resumed, changed or removed. */
-const POLL_MS = 100;
+export const POLL_MS = 100;
 /** A shorter wait for the rate does not end the step, and a task may catch up on this much lateness. */
 const RATE_SLACK_MS = 20;
 
@@ -56,6 +56,19 @@ export class TaskWaits {
     if (waitMs > RATE_SLACK_MS) return false;
     if (waitMs > 0) await this.clock.sleep(waitMs, this.ending);
     return true;
+  }
+
+  /** Ends the backoff, for a caller that keeps one for each item. @returns its end on the monotonic clock, or 0 */
+  takeBackoff(): number {
+    const { retryAtMs } = this;
+    this.retryAtMs = 0;
+    return retryAtMs;
+  }
+
+  /** Shows the problem, and puts the next step off for a moment. */
+  rest(problem: string | undefined, untilMs: number): void {
+    this.problem = problem;
+    this.retryAtMs = Math.min(untilMs, this.clock.monotonicMs() + POLL_MS);
   }
 
   countSend(perSecond: number): void {

@@ -33,6 +33,8 @@ export interface TaskRecord extends TaskPlan, Omit<TaskView, 'problem'> {
   readonly resolved: readonly OffsetRange[];
   /** The item that may have killed the consumer. `isRunning` is stored before it runs alone in the broker's process. */
   readonly suspect?: { readonly offset: number; readonly crashes: number; readonly isRunning?: boolean } | undefined;
+  /** Of a concurrent redrive: the letters that may be in flight, and those that a crash has left as suspects. */
+  readonly sending?: readonly number[] | undefined;
 }
 
 export function viewOf(record: TaskRecord, problem?: string): TaskView {

@@ -3,8 +3,9 @@ import { Logger } from '@nestjs/common';
 import { Semaphore, WaitEnd } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import { errorMessage, type ControlStore } from '../../../core/index.js';
-import { type DispatcherRegistry, termsOf } from '../../dispatcher/index.js';
+import { type Dispatcher, type DispatcherRegistry, termsOf } from '../../dispatcher/index.js';
 import type { DeadLetterLog } from '../dead-letters/index.js';
+import { ConcurrentRedrive } from './concurrent-redrive.js';
 import { type DeliveryRuntime, TaskDelivery } from './task-delivery.js';
 import { readLetters, readMessages, type TaskItem, type TaskItems } from './task-items.js';
 import { TaskProgress } from './task-progress.js';
@@ -35,7 +36,7 @@ const COMMIT_GRACE_MS = 4_000;
 /**
  * Runs one task in steps. A step takes the lock, reads a few items, sends them, and commits. All waits for a consumer
  * are between steps, so a stuck redrive holds no message in memory and does not block a discard. A crash repeats the
- * sends of the uncommitted step.
+ * sends of the uncommitted step. {@link ConcurrentRedrive} has the steps of a redrive that is not in topic order.
  */
 export class TaskRunner {
   /** The topic of the next message, while that waits for another node. All progress is committed then. */
@@ -48,6 +49,9 @@ export class TaskRunner {
   private readonly finished = new WaitEnd();
   private isCancelled = false;
   private sender: TaskSender | undefined;
+  private concurrent: ConcurrentRedrive | undefined;
+  /** Of the dispatcher's run, when the task last looked. */
+  private nudges = 0;
   /** The letter before which the last step ended, because it is for another node. */
   private foreignLetter: TaskItem | undefined;
   /** In a row. */
@@ -136,7 +140,7 @@ export class TaskRunner {
     if (this.record.kind !== 'discard') {
       await this.delivery.recover();
       const dispatcher = this.runtime.registry.get(this.record.dispatcher);
-      if (dispatcher?.mayBeInProcess === true)
+      if (dispatcher?.mayBeInProcess === true && !ConcurrentRedrive.suits(this.record, dispatcher))
         this.delivery.suspects.resume(Math.max(MAX_UNCOMMITTED, dispatcher.batch?.maxMessages ?? 1));
     }
     await this.waits.commit(this.progress);
@@ -144,7 +148,7 @@ export class TaskRunner {
 
   /** Waits a little, and tells whether a step may start. */
   private async waitUntilReady(): Promise<boolean> {
-    const { clock, registry } = this.runtime;
+    const { registry } = this.runtime;
     // Without this, a task on an engine without I/O would never let other work run.
     await setImmediate();
     if (!this.runtime.isLeader()) this.waits.ending.end();
@@ -160,10 +164,7 @@ export class TaskRunner {
       this.waits.ending.end();
       return false;
     }
-    if (dispatcher !== this.sender?.dispatcher) {
-      this.sender = new TaskSender(dispatcher, this.record, clock);
-      this.waits.endBackoff();
-    }
+    this.follow(dispatcher);
     if (dispatcher.isPaused) return this.waits.waitFor('the dispatcher is paused');
     const topic = this.topicToCheck;
     const obstacle = topic === undefined ? undefined : this.runtime.obstacleIn(dispatcher.name, topic);
@@ -171,6 +172,21 @@ export class TaskRunner {
     this.awaitedTopic = topic;
     if (awaited === undefined) this.runtime.onAwaitsNode();
     return this.waits.waitFor(obstacle);
+  }
+
+  /** A changed dispatcher and an operator's retry both end the backoff. */
+  private follow(dispatcher: Dispatcher): void {
+    const { log, progress, delivery, waits, runtime } = this;
+    const nudges = dispatcher.currentRun?.nudges ?? 0;
+    if (dispatcher !== this.sender?.dispatcher) {
+      const deps = { dispatcher, log, progress, delivery, waits, runtime, read: this.read.bind(this) };
+      this.sender = new TaskSender(dispatcher, this.record, runtime.clock);
+      this.concurrent = ConcurrentRedrive.suits(this.record, dispatcher) ? new ConcurrentRedrive(deps) : undefined;
+      progress.isInOrder = this.concurrent === undefined;
+    } else if (nudges === this.nudges) return;
+    this.nudges = nudges;
+    this.concurrent?.endBackoffs();
+    waits.endBackoff();
   }
 
   /** The topic of the next message, if that may be for another node. */
@@ -184,9 +200,9 @@ export class TaskRunner {
   private async step(): Promise<void> {
     if ((await this.lock.acquireUpTo(1, { signal: this.waits.ending })) === 0) return;
     try {
+      if (this.concurrent !== undefined) return await this.concurrent.step();
       const read = await this.read();
       if (read === undefined) return;
-      this.readFailures = 0;
       if (this.record.kind === 'discard') this.discard(read.items);
       else await this.delivery.deliver(read.items, this.sender as TaskSender);
       // Once the last item is finished, pass the entries after it that were read but not selected.
@@ -200,25 +216,30 @@ export class TaskRunner {
   }
 
   /** Undefined if reading failed. The next step tries again, so that the lock is free meanwhile. */
-  private async read(): Promise<TaskItems | undefined> {
-    const { record, progress } = this;
-    const { kind, topic, cursor, end } = record;
-    const maxCount = kind === 'discard' ? DISCARDS_PER_STEP : Math.max(MAX_UNCOMMITTED, this.sender?.maxMessages ?? 1);
+  private async read(range?: Pick<TaskRecord, 'cursor' | 'end'>): Promise<TaskItems | undefined> {
     try {
-      if (kind === 'discard') return await readLetters(this.log, record, maxCount);
-      if (kind === 'redrive') return this.beforeForeignLetter(await readLetters(this.log, record, maxCount));
-      const queue = this.runtime.topicQueues.topicQueue(topic);
-      // A repair or restore may have removed the end of the topic, or all of it.
-      const storedFrom = queue === undefined || cursor >= queue.nextOffset ? end : Math.min(queue.firstOffset, end);
-      if (queue !== undefined && storedFrom <= cursor)
-        return this.withoutFiltered(await readMessages(queue, record, maxCount));
-      this.logger.warn(`offsets ${cursor} to ${storedFrom - 1} were deleted before their replay`);
-      progress.fail(cursor, storedFrom - cursor);
-      return { items: [], next: storedFrom };
+      const read = await this.itemsOf({ ...this.record, ...range });
+      this.readFailures = 0;
+      return read;
     } catch (error) {
       this.waits.backOff((this.readFailures += 1), STORAGE_BACKOFF, `reading failed (${errorMessage(error)})`);
       return undefined;
     }
+  }
+
+  private async itemsOf(record: TaskRecord): Promise<TaskItems> {
+    const { kind, topic, cursor, end } = record;
+    const maxCount = kind === 'discard' ? DISCARDS_PER_STEP : Math.max(MAX_UNCOMMITTED, this.sender?.maxMessages ?? 1);
+    if (kind === 'discard') return await readLetters(this.log, record, maxCount);
+    if (kind === 'redrive') return this.beforeForeignLetter(await readLetters(this.log, record, maxCount));
+    const queue = this.runtime.topicQueues.topicQueue(topic);
+    // A repair or restore may have removed the end of the topic, or all of it.
+    const storedFrom = queue === undefined || cursor >= queue.nextOffset ? end : Math.min(queue.firstOffset, end);
+    if (queue !== undefined && storedFrom <= cursor)
+      return this.withoutFiltered(await readMessages(queue, record, maxCount));
+    this.logger.warn(`offsets ${cursor} to ${storedFrom - 1} were deleted before their replay`);
+    this.progress.fail(cursor, storedFrom - cursor);
+    return { items: [], next: storedFrom };
   }
 
   private beforeForeignLetter({ items, next }: TaskItems): TaskItems {
