@@ -7,7 +7,7 @@ export type DeadLetterState = 'open' | 'redriven' | 'discarded';
 export interface DeadLetterFilter {
   /** The original topic. */
   readonly topic?: string | undefined;
-  /** The exact reason. */
+  /** The exact reason, or that of a group in the summary. */
   readonly reason?: string | undefined;
   /** Dead letters written at or after this time, in epoch milliseconds. */
   readonly since?: number | undefined;
@@ -61,7 +61,7 @@ export interface DeadLetterView {
 export interface DeadLetterSummary {
   readonly dispatcher: string;
   readonly open: number;
-  /** The most frequent first, at most 100. */
+  /** The most frequent first, at most 100. Reasons that differ only in ids or numbers are one, with `*` for those. */
   readonly reasons: readonly { readonly reason: string; readonly count: number }[];
   /** False if the counts in `reasons` do not cover all open dead letters yet. */
   readonly isComplete: boolean;

@@ -53,6 +53,7 @@ export {
 export { GuestEngine, innerEngineOf } from './guest-engine.js';
 export { reasonForLog, truncateReason, withCauses, withoutQueryValues } from './error-causes.js';
 export { errorDetails } from './error-details.js';
+export { errorPatternOf } from './error-pattern.js';
 export { errorMessage, errorStack } from './error-text.js';
 export { ENTRY_HEADER_BYTES, MESSAGE_MAX_BYTES, GROUP_COMMIT_MAX_BYTES } from './format-limits.js';
 export { Host, WebProtocol } from './host.js';

@@ -51,7 +51,7 @@ export function addDeadLetterCommands(program: Command, commands: Commands): voi
       .command(usage)
       .description(description)
       .option('--topic <topic>', 'only those of this original topic')
-      .option('--with-reason <reason>', 'only those with exactly this reason')
+      .option('--with-reason <reason>', 'only those with this reason, or in this group of the summary')
       .option('--since <time>', 'only those since: RFC 3339, epoch milliseconds or an age such as 2h', commands.time);
   const selecting = (usage: string, description: string): Command =>
     startsTask(filtered(usage, description))

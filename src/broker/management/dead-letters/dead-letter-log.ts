@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import type { DeadLetterFilter, DeadLetterState } from '../../../admin-api/index.js';
 import { Semaphore } from '../../../common/async/index.js';
-import { deadLetterTopic, isTrimmed, type LogEntry, type ReadLimits } from '../../../core/index.js';
+import { deadLetterTopic, errorPatternOf, isTrimmed, type LogEntry, type ReadLimits } from '../../../core/index.js';
 import { readDeadLetter, startOfTime, type StoredDeadLetter } from '../../../message/index.js';
 import type { TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import type { SearchSignal } from '../topics/message-matcher.js';
@@ -151,7 +151,12 @@ export async function readUnlessTrimmed(
 export function matches({ topic, reason, since }: DeadLetterFilter, letter: StoredDeadLetter | undefined): boolean {
   return (
     (topic === undefined || topic === letter?.topic) &&
-    (reason === undefined || reason === letter?.reason) &&
+    (reason === undefined || (letter !== undefined && hasReason(letter, reason))) &&
     (since === undefined || since <= (letter?.timestamp ?? -1))
   );
+}
+
+/** A pattern has no field of its own, because a node of 0.6.0 would ignore that field and discard every letter. */
+function hasReason({ reason }: StoredDeadLetter, textOrPattern: string): boolean {
+  return reason === textOrPattern || errorPatternOf(reason) === textOrPattern;
 }

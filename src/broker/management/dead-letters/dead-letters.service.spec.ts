@@ -86,6 +86,17 @@ describe('DeadLettersService', () => {
     expect([task.total, await broker.ended(task)]).toMatchObject([3, { total: 1, delivered: 1 }]);
   });
 
+  it('groups the reasons that differ only in an id, and selects by the group or by one reason', async () => {
+    await broker.addLetters(32, (n) => ({ reason: n < 30 ? `order ${n} has no address` : 'port 25 is closed' }));
+    expect((await broker.deadLetters.summary('orders')).reasons).toEqual([
+      { reason: 'order * has no address', count: 30 },
+      { reason: 'port 25 is closed', count: 2 },
+    ]);
+    expect(await pages({ reason: 'order 7 has no address' })).toEqual([[7]]);
+    await discard({ filter: { reason: 'order * has no address' } });
+    expect(await pages({ state: 'open' })).toEqual([[30, 31]]);
+  });
+
   it('summarizes open letters, and reads only what changed', async () => {
     await broker.addLetters(5000, (index) => ({ reason: index % 5 === 0 ? 'rare' : 'usual' }));
     const counts = async (): Promise<string> =>

@@ -1,17 +1,21 @@
 import type { DeadLetterSummary } from '../../../admin-api/index.js';
 import { Semaphore } from '../../../common/async/index.js';
+import { errorPatternOf } from '../../../core/index.js';
 import { MAX_SCAN_BYTES, type DeadLetterLog } from './dead-letter-log.js';
 import { CHUNK_OFFSETS, chunkOf } from './letter-states.js';
 
 const MAX_REASONS = 100;
 const UNREADABLE = '(unreadable entry)';
 
+type Group = DeadLetterSummary['reasons'][number];
+
 /** The reasons of one chunk's open letters below `scannedTo`. */
 interface Tally {
   readonly scannedTo: number;
   /** The number of letters counted. Letters never reopen, so the tally is valid while this many are open. */
   readonly open: number;
-  readonly counts: ReadonlyMap<string, number>;
+  /** By pattern. */
+  readonly counts: ReadonlyMap<string, Group>;
 }
 
 /** Counts open dead letters by reason. It reads only new letters, and chunks in which a letter was resolved. */
@@ -30,22 +34,22 @@ export class ReasonCounts {
     const { nextOffset } = log;
     const budget = { bytes: MAX_SCAN_BYTES };
     const tallies = new Map<number, Tally>();
-    const totals = new Map<string, number>();
+    const totals = new Map<string, Group>();
     let counted = 0;
     for (let from = log.nextOpen(); from < nextOffset;) {
       const index = chunkOf(from);
       const to = Math.min((index + 1) * CHUNK_OFFSETS, nextOffset);
       const tally = await this.tallyOf(from, to, budget);
       tallies.set(index, tally);
-      for (const [reason, count] of tally.counts) {
-        totals.set(reason, (totals.get(reason) ?? 0) + count);
-        counted += count;
+      for (const [pattern, group] of tally.counts) {
+        addTo(totals, pattern, group);
+        counted += group.count;
       }
       from = log.nextOpen(to, nextOffset);
     }
     this.tallies = tallies;
     const open = log.countOpen(0, nextOffset);
-    const reasons = mostFrequent(totals).map(([reason, count]) => ({ reason, count }));
+    const reasons = mostFrequent(totals).map(([, group]) => group);
     return { open, reasons, isComplete: counted === open };
   }
 
@@ -59,16 +63,22 @@ export class ReasonCounts {
       { from: isValid ? old.scannedTo : from, to, state: 'open', budget },
       (_offset, letter) => {
         const reason = letter?.reason ?? UNREADABLE;
-        counts.set(reason, (counts.get(reason) ?? 0) + 1);
+        addTo(counts, errorPatternOf(reason), { reason, count: 1 });
         open += 1;
         return true;
       },
     );
-    // Reasons that quote an id are all different, and would fill the memory.
+    // Reasons that quote a name are all different, and would fill the memory.
     return { scannedTo, open, counts: new Map(mostFrequent(counts)) };
   }
 }
 
-function mostFrequent(counts: ReadonlyMap<string, number>): [string, number][] {
-  return [...counts].toSorted(([, a], [, b]) => b - a).slice(0, MAX_REASONS);
+/** A group keeps the exact text while all its letters have the same. */
+function addTo(groups: Map<string, Group>, pattern: string, added: Group): void {
+  const { reason = added.reason, count = 0 } = groups.get(pattern) ?? {};
+  groups.set(pattern, { reason: reason === added.reason ? reason : pattern, count: count + added.count });
+}
+
+function mostFrequent(counts: ReadonlyMap<string, Group>): [string, Group][] {
+  return [...counts].toSorted(([, a], [, b]) => b.count - a.count).slice(0, MAX_REASONS);
 }

@@ -1,3 +1,4 @@
+import { errorPatternOf } from '../../../core/index.js';
 import { contentMatcher } from '../../../core/index.js';
 import {
   type Job,
@@ -9,7 +10,6 @@ import {
 } from '../state/index.js';
 import { cancel } from './cancelling.js';
 import { promote, retryFinished } from './editing.js';
-import { errorPatternOf } from './error-pattern.js';
 import { isGone, type JobView, withViewOrStandIn } from './job-view.js';
 import { type Refusal, RefusedError, requireJob } from './refused.error.js';
 import { remove } from './removal.js';

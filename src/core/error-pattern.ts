@@ -1,6 +1,6 @@
 /*
- * Jobs that have failed for the same cause have errors that differ in ids, numbers and addresses. Masking those parts
- * gives a pattern by which the jobs can be grouped.
+ * Failures with the same cause have errors that differ in ids, numbers and addresses. Masking those parts gives a
+ * pattern by which failed jobs and dead letters can be grouped.
  */
 
 const WILDCARD = '*';
@@ -45,7 +45,7 @@ function maskWord(word: string, at: number, text: string): string {
   return isStatus || PRODUCT_NAME.test(word) ? word : WILDCARD;
 }
 
-/** The error on one line, with `*` for each part that differs from job to job. */
+/** The error on one line, with `*` for each part that differs from failure to failure. */
 export function errorPatternOf(failedReason: string | undefined): string {
   const pattern = (failedReason ?? '')
     .slice(0, READ_LENGTH)
