@@ -98,6 +98,8 @@ export interface Session {
   readonly scopes: readonly string[];
   /** False if the broker asks for no token. */
   readonly isAuthenticated: boolean;
+  /** For the console, in exchange for the link of `devSignIn`: a token that outlasts restarts, for 12 hours. */
+  readonly tabToken?: string | undefined;
   /** Set if the broker calls the listeners of its own application, even if there are none yet. */
   readonly usesListeners?: boolean | undefined;
   /** Set by `mmmq console` if the application has job queues, and no topics or listeners. */

@@ -5,6 +5,7 @@ import { Controller, Get, Module } from '@nestjs/common';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import request from 'supertest';
+import { CONSOLE_HEADER } from '../../src/admin-api/index.js';
 import { SignInLink } from '../../src/broker/operations/admin/index.js';
 import { OperationsModule } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
@@ -115,6 +116,32 @@ describe('devSignIn', () => {
     await third.app.close();
     app = undefined;
     await (await node()).get(first.token).expect(401);
+  });
+
+  it('gives a tab a token that outlasts a restart, only on this machine and for 12 hours', async () => {
+    const cluster = new MemoryEngine();
+    const node = (options = { devSignIn: true }) => start({ ...options, auth }, new ExpressAdapter(), cluster.peer());
+    const first = await node();
+    const exchange = async (token) =>
+      (
+        await request(first.url)
+          .get('/api/admin/v1/session')
+          .set({ authorization: `Bearer ${token}`, [CONSOLE_HEADER]: '1' })
+          .expect(200)
+      ).body.tabToken;
+    const tabToken = await exchange(first.token);
+    expect([await exchange(tabToken), await exchange('t')]).toEqual([undefined, undefined]);
+    expect(JSON.stringify(cluster.control.entries())).not.toContain(tabToken.slice(-20));
+    await app.close();
+    app = undefined;
+
+    const { get } = await node();
+    await get(tabToken).expect(200);
+    await get(first.token).expect(401);
+    await get(tabToken).set('x-real-ip', '192.0.2.1').expect(403);
+    await (await node({ devSignIn: false })).get(tabToken).expect(401);
+    jest.spyOn(Date, 'now').mockReturnValue(Date.now() + 12 * 3_600_000);
+    await get(tabToken).expect(401);
   });
 
   it('is refused in production, with guards, and as text', () => {

@@ -1,6 +1,7 @@
 import { type DynamicModule, Module, type ModuleMetadata, type Provider, type Type } from '@nestjs/common';
 import { unmocked } from '../../common/injection/index.js';
 import { inLifecycle, Layer } from '../../common/lifecycle/index.js';
+import { ENGINE, type Engine } from '../../core/index.js';
 import { Authenticator, authProviders } from '../auth/index.js';
 import { DispatcherSupervisor, NodeReports } from '../dispatcher/index.js';
 import { AuditService } from '../management/index.js';
@@ -90,9 +91,10 @@ export class OperationsCoreModule {
     };
     const linkSharing: Provider = {
       provide: 'mmmq.sign-in-sharing',
-      inject: [NodeReports, { token: GUEST_ACCESS, optional: true }],
+      inject: [NodeReports, ENGINE, { token: GUEST_ACCESS, optional: true }],
       // The link of `mmmq console` must not sign in to the application.
-      useFactory: (reports: NodeReports, guest?: GuestAccess) => guest ?? link?.shareThrough(reports),
+      useFactory: (reports: NodeReports, engine: Engine, guest?: GuestAccess) =>
+        guest ?? link?.shareThrough(reports, engine),
     };
     return {
       module: OperationsCoreModule,

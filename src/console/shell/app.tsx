@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import type { Session } from '../../admin-api/index.js';
 import { get, statusOf } from '../api/client.js';
 import { useLoad } from '../api/use-load.js';
-import { session } from '../state/session.js';
+import { beginSession, session } from '../state/session.js';
 import { useStore } from '../state/store.js';
 import { Notice } from '../ui/notice.js';
 import { Gate } from './gate.js';
@@ -17,7 +17,7 @@ export function App(): VNode {
 
 /** Asks without a token first. A 401 leads to the sign-in screen. */
 function Connecting(): VNode {
-  const { error } = useLoad('session', async (signal) => session.set(await get<Session>('session', {}, signal)));
+  const { error } = useLoad('session', async (signal) => beginSession(await get<Session>('session', {}, signal)));
   if (error === undefined) return <div class="loading" aria-busy="true" />;
   return (
     <Gate title={statusOf(error) === 0 ? 'Cannot reach the broker' : 'Cannot open the console'}>

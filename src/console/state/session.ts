@@ -18,14 +18,23 @@ followSignInLink();
 // A new link differs from the open page only in its fragment.
 addEventListener('hashchange', followSignInLink);
 
-/** The token of a link ends with the process that printed it, so the tab may keep it over a reload. */
 function followSignInLink(): void {
   if (!location.hash.startsWith(LINK_TOKEN_PREFIX)) return;
   const given = location.hash.slice(LINK_TOKEN_PREFIX.length);
   location.replace('#/');
+  keepToken(given);
+  session.set(undefined);
+}
+
+export function beginSession(found: Session): void {
+  if (found.tabToken !== undefined) keepToken(found.tabToken);
+  session.set(found);
+}
+
+/** The token of a link works only on this machine and for a short time, so the tab may keep it over a reload. */
+function keepToken(given: string): void {
   withTabStorage((storage) => storage.setItem(LINK_TOKEN_KEY, given));
   token.set(given);
-  session.set(undefined);
 }
 
 /** A browser may deny access to its storage. */

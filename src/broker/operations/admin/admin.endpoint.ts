@@ -53,6 +53,11 @@ export class AdminEndpoint {
     return this.authenticator.isEnabled || this.link !== undefined;
   }
 
+  /** See {@link SignInLink.tabTokenFor}. */
+  async tabTokenFor(response: PlatformResponse): Promise<string | undefined> {
+    return await this.link?.tabTokenFor(responseOf(response).req);
+  }
+
   /** See {@link GuestAccess.suggest}. */
   suggest(text: string): string {
     return this.guest?.suggest(text) ?? text;

@@ -21,6 +21,7 @@ export class BrokerController extends AdminController {
       actor: name,
       scopes,
       isAuthenticated: this.endpoint.isAuthenticated,
+      tabToken: await this.endpoint.tabTokenFor(response),
       usesListeners: this.services.usesListeners || undefined,
       ...(await this.endpoint.guest?.session()),
     }));
