@@ -127,7 +127,10 @@ export async function advanceClock(
  * waits for one of its long retries in real time
  */
 export async function untilDelivered(app: INestApplicationContext, options: UntilDeliveredOptions = {}): Promise<void> {
-  const deadline = deadlineOf(options);
+  await untilDeliveredBy(app, deadlineOf(options));
+}
+
+export async function untilDeliveredBy(app: INestApplicationContext, deadline: Deadline): Promise<void> {
   const clock = TESTING_CLOCKS.get(app.get(TopicQueueService, { strict: false }).clock);
   for (;;) {
     const { retry, nextAt } = await settled(app, deadline);
@@ -137,7 +140,7 @@ export async function untilDelivered(app: INestApplicationContext, options: Unti
   }
 }
 
-interface Deadline {
+export interface Deadline {
   readonly timeoutMs: number;
   readonly endMs: number;
 }
@@ -149,7 +152,7 @@ interface Undelivered {
   readonly dispatcher?: string;
 }
 
-function deadlineOf(options: UntilDeliveredOptions): Deadline {
+export function deadlineOf(options: UntilDeliveredOptions): Deadline {
   const timeoutMs = new OptionRules('untilDelivered').integer('timeoutMs', options.timeoutMs, TIMEOUT);
   return { timeoutMs, endMs: performance.now() + timeoutMs };
 }

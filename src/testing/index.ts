@@ -32,3 +32,4 @@ export {
 } from './testing.broker.js';
 export { TestingClock } from './testing.clock.js';
 export type { TestingDelivery } from './testing-delivery.js';
+export { untilProcessed, type UntilProcessedOptions } from './until-processed.js';
