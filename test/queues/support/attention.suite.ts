@@ -145,12 +145,16 @@ export function attentionSuite(newPlace: () => Promise<{ broker: object; connect
     await brief.close();
     const waiting = workerOn('limited', async () => undefined);
     await until(async () => (await get('/queues/detail', { queue: 'limited' })).workers === 1);
-    for (const queue of [paused, limited, finished, forgotten]) await queue.add('job', {}, old);
+    for (const queue of [paused, limited, forgotten]) await queue.add('job', {}, old);
+    await finished.add('job', {}, { timestamp: old.timestamp + HOUR_MS });
     await due.add('job', {}, { ...old, delay: HOUR_MS });
-    expect(await overviewWith('no-worker forgotten', 'no-worker due')).toMatchObject({
+    const behind = ['job-backlog limited', 'job-backlog finished'];
+    expect(await overviewWith('no-worker forgotten', 'no-worker due', ...behind)).toMatchObject({
       problems: [
         { message: 'Queue forgotten has 1 waiting job and no worker. The longest wait is 3 hours' },
         { message: expect.stringContaining('a delayed job that is due') },
+        { message: 'Queue limited has 1 waiting job. The longest wait is 3 hours' },
+        { severity: 'warning' },
       ],
       queues: { queuesWithoutWorker: 2 },
     });
@@ -158,9 +162,9 @@ export function attentionSuite(newPlace: () => Promise<{ broker: object; connect
     await waiting.close();
     await due.drain(true);
     expect(await limited.getWaitingCount()).toBe(1);
-    await overviewWith('no-worker forgotten');
+    await overviewWith('no-worker forgotten', ...behind);
     workerOn('forgotten', async () => undefined);
-    await overviewWith();
+    await overviewWith(...behind);
   });
 
   it('reports a store that is near its limit of jobs or queues', async () => {
