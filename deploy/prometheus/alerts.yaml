@@ -1,4 +1,4 @@
-# Alerts for the mmmq broker. The thresholds are starting points. Each runbook is a page of the documentation.
+# Alerts for an application or a broker. The thresholds are starting points. Each runbook is a page of the manual.
 # The nodes of one broker share a job. Each reports the gauges of the whole broker, so "max by (job)" alerts once.
 groups:
   - name: mmmq-broker
@@ -73,12 +73,28 @@ groups:
         annotations:
           summary: '{{ $labels.dispatcher }} has dead letters that nobody has redriven or discarded.'
           runbook: docs/events/dead-letters.md
+      - alert: MmmqCronLate
+        expr: max by (job) (mmmq_schedules_late_seconds) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: A schedule or a cron method is over five minutes late. "mmmq schedules list" shows which.
+          runbook: docs/events/schedules.md
       - alert: MmmqMessagesLost
         expr: increase(mmmq_deliveries_total{outcome=~"corrupt|lost_to_retention"}[15m]) > 0
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.dispatcher }} skipped messages ({{ $labels.outcome }}).'
           runbook: docs/operations/retention.md#what-holds-messages-back
+  # This series exists only while a cron method runs.
+  - name: mmmq-cron
+    rules:
+      - alert: MmmqCronOverdue
+        expr: max by (job, schedule) (mmmq_cron_overdue_seconds) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: The run of {{ $labels.schedule }} is overdue, and no other run starts until it ends.
+          runbook: docs/events/schedules.md#a-run-that-hangs
   # These series exist only if the broker has job queues.
   - name: mmmq-queues
     rules:
@@ -88,6 +104,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A job of queue {{ or $labels.queue "(other)" }} has been ready for over ten minutes.
+          runbook: docs/jobs/operating.md#jobs-wait
+      - alert: MmmqNoWorker
+        expr: max by (job, queue) (mmmq_queue_waiting_seconds) > 60 and max by (job, queue) (mmmq_queue_workers) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Queue {{ or $labels.queue "(other)" }} has waiting jobs and no worker.
           runbook: docs/jobs/operating.md#jobs-wait
       - alert: MmmqJobsFailing
         expr: >-

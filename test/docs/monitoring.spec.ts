@@ -55,6 +55,14 @@ async function labelsBySeries(): Promise<ReadonlyMap<string, readonly string[]>>
   return labels;
 }
 
+it('leads with alerts that the package has', async () => {
+  const { groups } = parse(await readFile(join(ROOT, 'deploy/prometheus/alerts.yaml'), 'utf8'));
+  const shipped = groups.flatMap(({ rules }) => rules.map(({ alert }) => alert));
+  const named = PAGE.match(/^\| `Mmmq[^|]+/gm).flatMap((cell) => cell.match(/\w+/g));
+  expect(shipped).toEqual(expect.arrayContaining(named));
+  expect(JSON.parse(await readFile(join(ROOT, 'package.json'), 'utf8')).files).toContain('deploy/prometheus');
+});
+
 describe('the alerts of the monitoring page, and the dashboard', () => {
   it.each([...ALERTS, ...PANELS].map(({ expr, legendFormat = '' }) => [expr, legendFormat]))(
     'use only metrics, labels and values that exist: %s [K133]',
