@@ -55,7 +55,7 @@ export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention' | 'post
   readonly schedules?: readonly ScheduleDefinition[] | undefined;
   /**
    * Lets `TransactionalPublisher` work without a handle, as inside `@Transactional()`:
-   * `() => typeOrmTransaction(txHost.tx)`. `produce` joins only inside `withTransaction`.
+   * `() => typeOrmTransaction(txHost.tx)`. `produce` joins only inside `withTransaction` or a tracked client.
    */
   readonly currentTransaction?: CurrentTransaction | undefined;
 };
