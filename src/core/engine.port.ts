@@ -84,6 +84,8 @@ export interface Engine {
   beginShutdown?(): void;
   /** The live nodes, including this one, and what each holds. */
   nodes(): Promise<readonly EngineNode[]>;
+  /** For a guest: the ids of the nodes that ran until the store crashed, as long as no node has come back. */
+  lostNodes?(): Promise<readonly string[]>;
   /**
    * The checkpoints of all dispatchers, defined or not, in one topic or in all, including every commit that any node
    * has finished, also with {@link Claim.commitUnsynced}. The file engine reads no disk for it.

@@ -79,6 +79,10 @@ export class GuestEngine implements Engine {
     return this.inner.nodes();
   }
 
+  async lostNodes(): Promise<readonly string[]> {
+    return this.inner.lostNodes?.() ?? [];
+  }
+
   checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]> {
     return this.inner.checkpoints(topic, withState);
   }

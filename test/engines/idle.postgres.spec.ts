@@ -10,6 +10,7 @@ import { nodeProcesses } from '../support/node-process.js';
 import { newSchemaName, postgresEngine, postgresOptions, sql } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { sharedApplication } from '../support/shared-application.js';
+import { shops } from '../support/shop.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 
@@ -17,6 +18,7 @@ const LEASE_MS = 3_000;
 const LISTENERS = [['orders', 'order']];
 
 const run = nodeProcesses();
+const cli = shops();
 const newDirectory = temporaryDirectories();
 const stops: (() => Promise<unknown>)[] = [];
 let server: PostgresServer;
@@ -102,6 +104,22 @@ describe('the lease of an idle node', () => {
     await disturb();
     expect((await (await open()).nodes()).map(({ id }) => id)).toContain('cut off');
     expect(await valueOf("SELECT expires_at <= now() + interval '60 s' FROM nodes WHERE host = 'h'")).toBe(true);
+  });
+
+  it('is not shown as live after the node and the server have crashed together', async () => {
+    const first = await open();
+    await first.create('t');
+    await first.close();
+    await valueOf("SELECT start_session(gen_random_uuid(), 600000, 'dead', 'h', 0)");
+    await valueOf('SELECT renew_in_slot(session, 600000) FROM nodes');
+    expect(await (await open(url, { isGuest: true })).nodes()).toMatchObject([{ id: 'dead' }]);
+    await server.crash();
+    const guest = await open(url, { isGuest: true });
+    expect(await guest.nodes()).toEqual([]);
+    const { code, output } = await cli.run(['status', '--database', url, '--schema', schema]);
+    expect([code, output]).toEqual([1, expect.stringContaining('No node has connected since the database crashed')]);
+    await open();
+    expect(await guest.lostNodes()).toEqual([]);
   });
 
   it.each(['all slots are taken', 'its role may not set a slot'])('is renewed in its row if %s', async (cause) => {

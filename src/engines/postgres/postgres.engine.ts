@@ -168,7 +168,7 @@ export class PostgresEngine implements Engine {
       `SELECT name, host, started_at_ms, (
         SELECT json_agg(json_build_array(name, (SELECT name FROM topics WHERE id = topic_id)) ORDER BY name, topic_id)
         FROM claims WHERE owner = session)
-      FROM nodes WHERE ${leaseEnd} > now() ORDER BY started_at_ms, name`,
+      FROM nodes WHERE ${leaseEnd} > now() AND NOT (${this.isLost}) ORDER BY started_at_ms, name`,
     );
     return rows.map(([id, host, startedAtMs, json]) => {
       const held = JSON.parse(json ?? '[]') as [string, string | null][];
@@ -181,6 +181,21 @@ export class PostgresEngine implements Engine {
         claims: held.flatMap(([dispatcher, topic]) => (topic === null ? [] : { dispatcher, topic })),
       };
     });
+  }
+
+  async lostNodes(): Promise<readonly string[]> {
+    const rows = await this.database.query(`SELECT name FROM nodes WHERE ${this.isLost} ORDER BY name`);
+    return rows.map(([name]) => name as string);
+  }
+
+  /**
+   * A condition on `nodes`. A crash of the server resets the slots, and the first renewal by any node gives each lease
+   * an end again. So if a guest can read a slot and finds no end, no node has come back.
+   */
+  private get isLost(): string {
+    if (!this.hasLeaseSlots || this.database.options.isGuest !== true) return 'false';
+    return `lease_end(expires_at, slot) IS NULL AND NOT pg_is_in_recovery()
+      AND has_sequence_privilege(to_regclass('lease_' || slot), 'SELECT') IS TRUE`;
   }
 
   async checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]> {

@@ -115,6 +115,10 @@ export class LateEngine implements Engine {
     return nodes;
   }
 
+  async lostNodes(): Promise<readonly string[]> {
+    return this.inner?.lostNodes?.() ?? [];
+  }
+
   async checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]> {
     return (await this.whenNeeded())?.checkpoints(topic, withState) ?? [];
   }

@@ -80,6 +80,7 @@ export class OverviewService implements OnApplicationBootstrap {
       }),
       ...(rejections === undefined ? [] : [{ kind: 'storage', severity: 'error', message: rejections } as const]),
       ...diskProblems(disk, totals.bytes, journals),
+      ...(await this.lostNodeProblems()),
       ...unresponsive.map(unresponsiveProblem),
       ...(await this.absentProblems(views, unresponsive)),
       ...dispatchers.flatMap((view) => dispatcherProblems(view, maxAgeMs)),
@@ -115,6 +116,16 @@ export class OverviewService implements OnApplicationBootstrap {
 
   private async unresponsiveNodes(): Promise<EngineNode[]> {
     return this.reports.isShared ? (await this.engine.nodes()).filter(({ isUnresponsive }) => isUnresponsive) : [];
+  }
+
+  private async lostNodeProblems(): Promise<OverviewProblem[]> {
+    const lost = (this.reports.isGuest ? await this.engine.lostNodes?.() : undefined) ?? [];
+    if (lost.length === 0) return [];
+    const message =
+      `No node has connected since the database crashed or failed over; ` +
+      `before that, it had ${counted(lost.length, 'node')}`;
+    const advice = 'Start the application, or check that it reaches the database.';
+    return [{ kind: 'absent', severity: 'error', message, advice }];
   }
 
   private async absentProblems(

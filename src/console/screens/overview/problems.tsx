@@ -56,7 +56,7 @@ function linkOf({ kind, topic, dispatcher, queue }: OverviewProblem, { journals,
   if (linkOfQueue !== undefined) return queue === undefined ? links.queues : linkOfQueue(queue);
   // Purging a topic does not help if the jobs fill the disk.
   if (kind === 'disk' && journals?.[0]?.name === '@queues' && journals[0].bytes >= bytes) return links.queues;
-  if (kind === 'unresponsive') return links.overview;
+  if (kind === 'unresponsive' || (kind === 'absent' && dispatcher === undefined)) return links.overview;
   if (kind === 'schedule') return links.schedules;
   if (kind === 'dead-letters') return links.deadLetters(dispatcher);
   if (dispatcher !== undefined && kind !== 'held' && kind !== 'absent') return links.dispatcher(dispatcher);
