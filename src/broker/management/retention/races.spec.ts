@@ -1,9 +1,11 @@
-import { describe, expect, it } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import { Gate } from '../../../../test/support/gate.js';
 import { MemoryCluster, type MemoryNode } from '../../../../test/support/memory-cluster.js';
 import { MemoryEngine } from '../../../../test/support/memory-engine.js';
 import { status } from '../../../../test/support/test-consumer.js';
 import { until } from '../../../../test/support/until.js';
+import { RetentionService } from './retention.service.js';
+import { TrimLock } from './trim-lock.js';
 
 const HOUR = 3_600_000;
 const cluster = new MemoryCluster();
@@ -82,4 +84,15 @@ describe('retention', () => {
     await node.call('POST retention/run');
     expect(log.firstOffset).toBe(first);
   });
+});
+
+it('a shutdown during a sweep is no failure of a trim', async () => {
+  const [a] = await cluster.startBoth({ ...retained({ maxAgeMs: 60_000 }), billing: null });
+  await a.engine.control.put('lock/trim', true, { ifVersion: 0 });
+  const runTrim = jest.spyOn(a.app.get(TrimLock), 'runTrim');
+  store(a.engine, HOUR, HOUR);
+  const sweep = a.app.get(RetentionService).run();
+  await until(() => runTrim.mock.calls.length > 0);
+  await a.close();
+  expect(await sweep).toMatchObject({ messages: 0, failed: 0 });
 });

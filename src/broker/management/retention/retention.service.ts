@@ -12,7 +12,9 @@ import { Loop, Semaphore, systemClock, unreferencedClock } from '../../../common
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import {
   ENGINE,
+  ErrorCode,
   errorMessage,
+  MmmqError,
   OperationError,
   type Engine,
   type Leadership,
@@ -220,6 +222,7 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
         total = sumOf(total, await this.trimming.run(() => this.apply(policies, topicQueue, mayDelete)));
         this.failures.delete(topicQueue.topic);
       } catch (error) {
+        if (this.isEndedByShutdown(error)) break;
         this.failures.set(topicQueue.topic, errorMessage(error));
         if (total.failed === 0) this.logger.error(`cannot trim topic ${topicQueue.topic}: ${errorMessage(error)}`);
         total = sumOf(total, { ...NOTHING, failed: 1 });
@@ -259,9 +262,15 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
       await this.sweep(() => !this.reports.isJoining && (leadership?.isHeld() === true || this.replacesOlderLeader));
     } catch (error) {
       // A guest applies no policy. It sweeps only to say what holds a topic back.
-      if (!this.reports.isGuest) this.logger.error(`cannot apply the retention policies: ${errorMessage(error)}`);
+      if (!this.reports.isGuest && !this.isEndedByShutdown(error))
+        this.logger.error(`cannot apply the retention policies: ${errorMessage(error)}`);
     }
     return Math.min(this.policies.checkIntervalMs, this.reports.isJoining ? JOINING_INTERVAL_MS : Infinity);
+  }
+
+  /** The next sweep of any node does the rest. */
+  private isEndedByShutdown(error: unknown): boolean {
+    return this.loop.signal.aborted && error instanceof MmmqError && error.code === ErrorCode.CLOSED;
   }
 
   /** A leader of the previous version applies only its own policies. The trim lock keeps the deleting nodes apart. */
