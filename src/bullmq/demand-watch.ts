@@ -1,8 +1,13 @@
 import * as bullmq from 'bullmq';
 import type { Job } from 'bullmq';
+import type { ConnectedClient, QueueCall } from '../queues/model/index.js';
 import { listNameOf } from './conversions.js';
-import type { ReadingBackend } from './reading.backend.js';
-import type { Session } from './session.js';
+
+/** What a wait needs of the session of its job. */
+interface Session {
+  readonly call: QueueCall;
+  clients(): Promise<ConnectedClient[]>;
+}
 
 /**
  * One call of `waitUntilFinished`.
@@ -12,7 +17,7 @@ export interface JobWait {
   /** With its prefix. */
   readonly queue: string;
   readonly id: string;
-  readonly session: Pick<Session, 'call' | 'clients'>;
+  readonly session: Session;
   readonly reject: (error: Error) => void;
 }
 
@@ -33,8 +38,15 @@ export interface DemandListener {
 const listeners = new WeakMap<Session, DemandListener>();
 let isJobWrapped = false;
 
-/** Reports the waits of a backend's jobs, and the reads with which code can poll for their end. */
-export function watchDemand(backend: ReadingBackend, session: Session, listener: DemandListener): void {
+/**
+ * Reports the waits of a backend's jobs, and the reads with which code can poll for their end.
+ * @internal
+ */
+export function watchDemand(
+  backend: { readonly qualifiedName: string },
+  session: Session,
+  listener: DemandListener,
+): void {
   listeners.set(session, listener);
   if (!isJobWrapped) {
     isJobWrapped = true;

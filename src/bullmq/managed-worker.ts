@@ -1,7 +1,6 @@
 import * as bullmq from 'bullmq';
 import type { Job, Worker } from 'bullmq';
 import { type AttemptSupervisor, returnToQueue } from './attempt-supervisor.js';
-import type { Session } from './session.js';
 import { internalsOf, type Process, type WorkerInternals } from './worker-internals.js';
 
 /** A processor throws these after it has moved its job. */
@@ -39,7 +38,7 @@ export class ManagedWorker {
   constructor(
     readonly worker: Worker,
     readonly queue: string,
-    private readonly session: Session,
+    private readonly session: { resumeFetching(): void },
     private readonly supervisor: AttemptSupervisor | undefined,
   ) {
     this.#original = worker;
