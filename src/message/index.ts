@@ -16,6 +16,7 @@ export { PublishRefusedError, type RefusalStatus } from './publish-refused.error
 export { MAX_CONTENT_DEPTH, PublishReader, readPublish, type PublishHeaders } from './publish.reader.js';
 export { checkSize, jsonOf, publishJsonOf } from './publish.serializer.js';
 export { rawJson, RawJson } from './raw-json.js';
+export { SharedJson } from './shared-json.js';
 export { StoredEvent } from './stored-event.js';
 export { readStored, type StoredMessage } from './stored-message.reader.js';
 export { endOfTime, searchBetween, startOfTime, timeAt } from './time-range.js';

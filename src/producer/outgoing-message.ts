@@ -11,6 +11,7 @@ import {
   PublishRefusedError,
   RawJson,
   readPublish,
+  type SharedJson,
   traceContextOf,
   type TraceContext,
   withDeliverAt,
@@ -34,6 +35,8 @@ export interface OutgoingMessage {
   readonly deliverAt?: number | undefined;
   /** Set if `deliverAt` was computed from a delay. */
   readonly delayStart?: DelayStart | undefined;
+  /** The part of `json` that other messages may have too. */
+  readonly shared?: SharedJson | undefined;
 }
 
 /** Content that exceeds the depth limit has at least this many brackets. */

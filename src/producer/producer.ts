@@ -11,11 +11,12 @@ import {
   SafeObserver,
 } from '../common/telemetry/index.js';
 import { type ContentSchema, isTypedTopic, type NotInferred, type TypedTopic } from '../common/typed-topic/index.js';
+import { SharedJson } from '../message/index.js';
 import type { BrokerCheck } from './broker-check.js';
 import { Canceller } from './canceller.js';
 import { ContentCheck } from './content-check.js';
 import { JoinedMessages } from './joined-messages.js';
-import { memoryBytesOf } from './message-memory.js';
+import { memoryBytesOf, PendingMemory } from './message-memory.js';
 import { OptionCheck } from './option-check.js';
 import { outgoingMessage, type OutgoingMessage } from './outgoing-message.js';
 import { PendingMessage, type AttemptRules } from './pending-message.js';
@@ -33,6 +34,7 @@ import { producerSettings, type ProducerSettings } from './producer.settings.js'
 import { Publisher } from './publisher.js';
 import type { CancelReceipt, DelayedReceipt, ProduceResult, Receipt } from './receipt.js';
 import { SchemaGate } from './schema-gate.js';
+import { PLACEHOLDER, SharingMessage } from './sharing-message.js';
 import type { Spool } from './spool/index.js';
 import type { DelayOptions } from './timing.js';
 import { TopicSendQueue, type SendQueueDependencies } from './topic-send-queue.js';
@@ -106,7 +108,7 @@ export class Producer {
       clock,
     );
     const observer = new SafeObserver(options.observer, { subject: 'producer', logger });
-    const budget = new ByteBudget(settings.pendingMaxBytes);
+    const budget = new PendingMemory(settings.pendingMaxBytes);
     const spoolBudget = new ByteBudget(settings.pendingMaxBytes);
     const spoolDeps = { backoff, maxRetryAfterMs: deadlineMs, publisher, observer, logger, clock };
     try {
@@ -133,6 +135,11 @@ export class Producer {
       await ownTransport?.close();
       throw error;
     }
+  }
+
+  /** @internal Set while the events of durable handlers do not fit `pendingMaxBytes`. */
+  get overflow(): ProducerFullError | undefined {
+    return this.deps.queueDeps.budget.overflow;
   }
 
   /** Number of messages in the spool. 0 without a spool. */
@@ -286,8 +293,10 @@ export class Producer {
       const trace = options.traceparent === undefined ? this.deps.activeTrace() : options;
       const { headers } = this.deps.caller;
       const details = headers === undefined ? options : { ...options, headers: headers(options.headers) };
-      const message = outgoingMessage(topic, content, details, trace, this.deps.queueDeps.clock);
-      this.deps.contentCheck.check(message, content);
+      const isShared = content instanceof SharedJson;
+      const own = outgoingMessage(topic, isShared ? PLACEHOLDER : content, details, trace, this.deps.queueDeps.clock);
+      const message = isShared ? new SharingMessage(own, content) : own;
+      if (!isShared) this.deps.contentCheck.check(message, content);
       // Checked after serializing, because `toJSON` could abort the signal before a listener is attached.
       options.signal?.throwIfAborted();
       if (!isTraced(message.trace?.traceparent)) return this.admit(message, schema, options, joined);
@@ -311,12 +320,12 @@ export class Producer {
   }
 
   private accept(message: OutgoingMessage, rules: AttemptRules): Promise<Receipt | DelayedReceipt> {
-    const { queueDeps, observer, settings } = this.deps;
+    const { queueDeps, observer } = this.deps;
     const { spool, budget } = queueDeps;
-    const { topic, id } = message;
+    const { topic } = message;
     if (spool?.holds(topic) === true) return this.spool(spool, message, 'older messages of the topic are in the spool');
-    if (!budget.tryReserve(memoryBytesOf(message))) {
-      if (spool === undefined) throw new ProducerFullError(topic, id, settings.pendingMaxBytes);
+    if (!budget.tryReserve(message)) {
+      if (spool === undefined) throw budget.refuse(message);
       // Older messages must enter the spool first.
       this.queues.get(topic)?.divertToSpool();
       return this.spool(spool, message, 'pending messages have reached pendingMaxBytes');

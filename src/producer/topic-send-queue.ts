@@ -2,7 +2,6 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   type Backoff,
   backoffMs,
-  type ByteBudget,
   type Clock,
   Deadlines,
   inBackground,
@@ -10,7 +9,7 @@ import {
   systemClock,
   WaitEnd,
 } from '../common/async/index.js';
-import { memoryBytesOf } from './message-memory.js';
+import type { PendingMemory } from './message-memory.js';
 import { nextBatch } from './next-batch.js';
 import { PendingState, type PendingListener, type PendingMessage } from './pending-message.js';
 import { ProducerClosedError } from './producer.errors.js';
@@ -31,7 +30,7 @@ export interface SendQueueDependencies {
   readonly publisher: Publisher;
   /** Limits concurrent requests across all topics. */
   readonly semaphore: Semaphore;
-  readonly budget: ByteBudget;
+  readonly budget: PendingMemory;
   readonly spool: Spool | undefined;
   readonly clock: Clock;
 }
@@ -127,7 +126,7 @@ export class TopicSendQueue implements PendingListener {
     if (this.isDeferring) this.deferred.push(notifyCaller);
     else notifyCaller();
     this.deadlines.remove(pending);
-    this.deps.budget.release(memoryBytesOf(pending.message));
+    this.deps.budget.release(pending.message);
     if (this.waiting.delete(pending)) {
       if (this.waiting.size === 0) this.wait.end();
     } else if (this.sending.length > 0) this.abortAbandonedAttempt();

@@ -1,12 +1,13 @@
 import { createHash } from 'node:crypto';
 import { Logger } from '@nestjs/common';
 import { NodeReports } from '../../broker/dispatcher/index.js';
+import { rejecting } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { type MessageContext, Reject, RetryLater } from '../../consumer/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { LOCAL_SETTINGS, type LocalSettings } from '../../local/index.js';
 import { keyProblem } from '../../message/index.js';
-import { ProduceIndeterminateError, Producer, ProduceRefusedError } from '../../producer/index.js';
+import { ProduceIndeterminateError, Producer, ProducerFullError, ProduceRefusedError } from '../../producer/index.js';
 import { callerTransaction, requireForCommit } from '../../transactions/index.js';
 import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
@@ -20,9 +21,11 @@ import {
   UnknownClass,
   writePayload,
 } from '../payload/index.js';
+import { Bursts } from './bursts.js';
 import { EventCalls, type EventOrigin, type EventSource } from './event-calls.js';
 import { eventDelivery } from './event-delivery.js';
 import type { EventDeclaration } from './event.decorators.js';
+import { Overflow } from './overflow.js';
 
 /** The content of a message in a handler's topic. */
 interface StoredEvent extends EventOrigin {
@@ -62,6 +65,9 @@ export class HandlerTopic {
   /** The section of a node's report that lists the handler's classes. */
   private readonly section: string;
   private readonly warned = new Set<string>();
+  private readonly bursts: Bursts;
+  private readonly onFailure = (error: Error): void => this.report(error);
+  private readonly overflow = new Overflow(this.onFailure);
 
   private constructor(
     readonly handler: DurableHandler<EventDeclaration>,
@@ -73,6 +79,7 @@ export class HandlerTopic {
     const known = [...parameters, ...declarations.flatMap(({ classes }) => classes)];
     const { codecs, handlers: { useToJson } = {} } = host.options;
     const advice = useToJson === undefined ? WITHOUT_TO_JSON : '';
+    this.bursts = Bursts.of(host);
     this.producer = host.get(Producer);
     this.settings = host.get(LOCAL_SETTINGS);
     this.rules = {
@@ -100,9 +107,13 @@ export class HandlerTopic {
 
   /** Never throws. A rejection has been logged and reported, so the caller need not await the result. */
   store(event: string, args: readonly unknown[], declaration: EventDeclaration): Promise<void> {
-    const write = this.write(event, args, declaration);
-    write.catch((error: Error) => this.report(error));
     const { currentTransaction } = this.settings.broker;
+    const full = this.producer.overflow;
+    // An event in a transaction does not wait in the producer.
+    if (full instanceof ProducerFullError && callerTransaction(currentTransaction) === 'none')
+      return this.overflow.refuse(event, () => this.failureOf(event, full));
+    const write = this.track(event, this.produce(event, args, declaration));
+    write.catch(this.onFailure);
     requireForCommit(currentTransaction, write);
     if (!WARNED_OF_UNTRACKED.has(this.host) && callerTransaction(currentTransaction) === 'untracked') {
       WARNED_OF_UNTRACKED.add(this.host);
@@ -118,36 +129,43 @@ export class HandlerTopic {
     this.logger.warn(`${this.handler.label}: ${subject()} ${warning}. This warning is logged once`);
   }
 
-  private async write(event: string, args: readonly unknown[], { key }: EventDeclaration): Promise<void> {
-    this.host.pendingWrites += 1;
-    try {
-      const hadTenant = this.calls.hasTenant(args);
+  private produce(event: string, args: readonly unknown[], { key }: EventDeclaration): Promise<unknown> {
+    return rejecting(() => {
       const content: StoredEvent = {
         event,
-        hadTenant,
+        hadTenant: this.calls.hasTenant(args),
         class: classNameOf(args[0]),
         args: writePayload(args, this.rules),
         marks: this.rules.classes.marks,
       };
-      await this.producer.produce(this.handler.topic, content, { key: key && keyOf(key, args) });
+      return this.producer.produce(this.handler.topic, this.bursts.share(content), { key: key && keyOf(key, args) });
+    });
+  }
+
+  /** Apart from {@link produce}, so that a waiting write does not hold its arguments. */
+  private async track(event: string, produced: Promise<unknown>): Promise<void> {
+    this.host.pendingWrites += 1;
+    try {
+      await produced;
     } catch (cause) {
       throw this.failureOf(event, cause);
     } finally {
       this.host.pendingWrites -= 1;
+      this.bursts.forget();
     }
   }
 
   private failureOf(event: string, cause: unknown): MmmqError {
     const outcome = cause instanceof ProduceIndeterminateError ? 'may not be stored' : 'was not stored';
-    const isTooLarge = cause instanceof ProduceRefusedError && cause.status === PAYLOAD_TOO_LARGE;
-    const reason = isTooLarge ? `args ${tooLarge(this.rules.maxBytes)}` : errorMessage(cause);
+    const reason = reasonOf(cause, this.rules.maxBytes);
     const code = cause instanceof MmmqError ? cause.code : ErrorCode.NOT_STORED;
     return new MmmqError(code, `the event ${event} ${outcome} for ${this.handler.label}: ${reason}`, { cause });
   }
 
   /** It is a failure of the listener, because programs take every other `Failure` for that of a job. */
   private report(error: Error): void {
-    this.logger.error(error.message, error.stack);
+    if (!(error.cause instanceof ProducerFullError) || this.bursts.logsOverflow())
+      this.logger.error(error.message, error.stack);
     const { name: dispatcher, label: listener, topic } = this.handler;
     const message = { id: undefined, key: undefined, headers: {}, timestamp: undefined, offset: -1 };
     const trace = { traceparent: undefined, tracestate: undefined };
@@ -183,6 +201,16 @@ export class HandlerTopic {
       ({ node, section }) => section?.includes(className) ?? Date.now() - node.startedAtMs < STARTUP_MS,
     );
   }
+}
+
+function reasonOf(cause: unknown, maxBytes: number): string {
+  if (cause instanceof ProduceRefusedError && cause.status === PAYLOAD_TOO_LARGE) return `args ${tooLarge(maxBytes)}`;
+  if (!(cause instanceof ProducerFullError)) return errorMessage(cause);
+  return (
+    `the events that wait for the store have reached the memory limit of ${cause.pendingMaxBytes} bytes; in a loop, ` +
+    'await emitAsync or publish, or raise events.producer.pendingMaxBytes. This is logged once a minute, and onError ' +
+    'gets each event'
+  );
 }
 
 function keyOf(key: NonNullable<EventDeclaration['key']>, args: readonly unknown[]): string | undefined {
