@@ -12,6 +12,8 @@ const RELEASE_0_6 = 'f633f18a';
 const TIMEOUT_MS = 180_000;
 
 const running = new Set<TestingModule>();
+/** Nest has one logger for all applications of a process. */
+const logged: unknown[] = [];
 let postgres: PostgresServer;
 
 beforeAll(async () => {
@@ -23,7 +25,7 @@ afterAll(async () => {
 });
 
 async function start({ DurableOnEvent, MmmqModule }: typeof current, options: current.MmmqOptions) {
-  const [seen, logged, failures] = [[], [], []] as unknown[][];
+  const [seen, failures] = [[], []] as unknown[][];
   class Ledger {
     @DurableOnEvent('paid', { name: 'ledger', classes: [Decimal] })
     book(value: unknown): void {
@@ -41,7 +43,7 @@ async function start({ DurableOnEvent, MmmqModule }: typeof current, options: cu
   running.add(app);
   await app.init();
   const emit = (value: unknown) => app.get(EventEmitter2).emitAsync('paid', value);
-  return { seen, logged, failures, emit, stop: () => running.delete(app) && app.close() };
+  return { seen, failures, emit, stop: () => running.delete(app) && app.close() };
 }
 
 describe('a rolling deploy from 0.6.0', () => {
@@ -59,7 +61,7 @@ describe('a rolling deploy from 0.6.0', () => {
       await web.emit(new Decimal(2));
       await web.emit({ id: 7, hash: 'secret', toJSON: () => ({ name: 'Ada' }) });
       await untilTrue(
-        () => old.seen.length > 1 && (old.failures.length > 0 || /end of the deploy/.test(old.logged.join())),
+        () => old.seen.length > 1 && (old.failures.length > 0 || /end of the deploy/.test(logged.join())),
       );
       await old.stop();
 
