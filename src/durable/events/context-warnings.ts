@@ -1,5 +1,4 @@
-import { Logger } from '@nestjs/common';
-import { providersOf } from '../../common/lifecycle/index.js';
+import { loggerThatTestsShow, providersOf } from '../../common/lifecycle/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { LOCAL_SETTINGS, type LocalSettings } from '../../local/index.js';
 import type { HandlerHost } from '../handler-host.js';
@@ -15,11 +14,11 @@ const REMEDY =
   'set the option context of MmmqModule (docs/start/context.md). If no handler needs it, set ' +
   'handlers.warnWithoutContext to false';
 
-const logger = new SafeLogger(new Logger('MmmqModule'));
 const CHECKED_APPLICATIONS = new WeakSet<HandlerHost>();
 
 /** Nest's handlers inherit their publisher's asynchronous context, and often read it deep in a repository. */
 export class ContextWarnings {
+  private readonly logger = new SafeLogger(loggerThatTestsShow('MmmqModule'));
   private isOn: boolean;
 
   constructor(
@@ -40,7 +39,7 @@ export class ContextWarnings {
     const found = [...CONTEXT_PROVIDERS].filter(([suffix]) => classes.some((name) => name.endsWith(suffix)));
     if (found.length === 0) return;
     const libraries = found.map(([, library]) => library).join(' and ');
-    logger.warn(
+    this.logger.warn(
       `the application uses ${libraries}, but durable handlers such as ${this.label} run ` +
         `outside their publisher's request context; ${REMEDY}`,
     );
@@ -50,7 +49,7 @@ export class ContextWarnings {
   afterFailure(): void {
     if (!this.isOn) return;
     this.isOn = false;
-    logger.warn(
+    this.logger.warn(
       `${this.label} has failed outside its publisher's request context. If it reads a value such as the tenant from ` +
         `AsyncLocalStorage, ${REMEDY}`,
     );
