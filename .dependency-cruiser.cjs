@@ -205,7 +205,7 @@ module.exports = {
     rule('job-queues-need-no-framework', { path: '^src/queues/' }, { path: '(^|/)node_modules/(@nestjs|bullmq)/' }),
     rule(
       'the-broker-loads-job-queues-on-demand',
-      { path: '^src/broker/', pathNot: ['^src/broker/queue-routes/plain-jobs\\.ts$'] },
+      { path: '^src/broker/', pathNot: ['^src/broker/(queue-routes/plain-jobs|storage/memory-for-directory)\\.ts$'] },
       { path: '^src/queues/', dynamic: false, dependencyTypesNot: ['type-only'] },
     ),
     rule(

@@ -21,11 +21,6 @@ export interface CallHooks {
   readonly beforeCall?: () => void;
 }
 
-/** What `@OnEvent` provides as `REQUEST`: the one argument, or all of them. */
-export function payloadOf(args: readonly unknown[]): unknown {
-  return args.length > 1 ? args : args[0];
-}
-
 /** A method with a durable decorator, in one application. */
 export class DurableHandler<Declaration extends HandlerDeclaration = HandlerDeclaration> {
   readonly name: string;
@@ -52,10 +47,15 @@ export class DurableHandler<Declaration extends HandlerDeclaration = HandlerDecl
     return !this.provided.wrapper.isDependencyTreeStatic();
   }
 
+  /** What `@OnEvent` provides as `REQUEST`: the one argument, or all of them. */
+  requestOf(args: readonly unknown[]): unknown {
+    return args.length > 1 ? args : args[0];
+  }
+
   /** Like Nest's own decorators, it runs no guard, pipe or interceptor. Those of a controller are meant for HTTP. */
   call(args: readonly unknown[], trigger: Trigger, hooks: CallHooks = {}): Promise<void> {
     return runAsHandler(this.name, trigger, async () => {
-      const instance = this.provided.instance ?? (await this.scopedInstance(payloadOf(args), hooks));
+      const instance = this.provided.instance ?? (await this.scopedInstance(this.requestOf(args), hooks));
       hooks.beforeCall?.();
       await invoke(instance, this.method, args);
     });

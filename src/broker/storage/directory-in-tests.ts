@@ -37,11 +37,10 @@ export async function engineForTest(
     if (!isTemporary(dir)) logOnce('warn', warningOf(dir, isProduction));
     return undefined;
   }
-  const { MemoryEngine } = await import('../../engines/memory/index.js');
-  const { holdTestMemory } = await import('../../queues/connection/index.js');
-  Lifecycle.of(modules).add(Layer.CHECKS, { close: holdTestMemory(dir) });
+  const { engine, releaseJobs } = (await import('./memory-for-directory.js')).memoryForDirectory(dir);
+  Lifecycle.of(modules).add(Layer.CHECKS, { close: releaseJobs });
   logOnce('log', `under ${runner.name}, memory replaces ${dir}; to use the directory, set memoryInTests: false`);
-  return new MemoryEngine();
+  return engine;
 }
 
 function warningOf(dir: string, isProduction: boolean): string {

@@ -1,6 +1,6 @@
 import type { ContextId } from '@nestjs/core';
 import { type MessageContext, Reject, RetryLater } from '../../consumer/index.js';
-import { type DurableHandler, payloadOf } from '../durable-handler.js';
+import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
 import { ContextWarnings } from './context-warnings.js';
 import { hasLongRetries } from './event-delivery.js';
@@ -37,7 +37,7 @@ export class EventCalls {
 
   /** Call it during the emit. */
   hasTenant(args: readonly unknown[]): true | undefined {
-    return (this.handler.isRequestScoped && this.source.findsTenant?.(payloadOf(args))) || undefined;
+    return (this.handler.isRequestScoped && this.source.findsTenant?.(this.handler.requestOf(args))) || undefined;
   }
 
   async call(args: readonly unknown[], { event, hadTenant }: EventOrigin, context: MessageContext): Promise<void> {
