@@ -135,4 +135,10 @@ export {
   runInContext,
 } from './caller-context.js';
 export { CALLER, type CallerOptions, type WithCaller } from './caller.js';
-export { DURABLE_DECLARATIONS, DURABLE_HANDLERS, LISTENER_DECLARATIONS, LISTENER_RECEIVER } from './listener-marks.js';
+export {
+  DURABLE_DECLARATIONS,
+  DURABLE_HANDLERS,
+  HANDLER_TOPIC_PREFIX,
+  LISTENER_DECLARATIONS,
+  LISTENER_RECEIVER,
+} from './listener-marks.js';

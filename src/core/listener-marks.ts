@@ -9,5 +9,8 @@ export const LISTENER_RECEIVER = Symbol.for('mmmq.message-listener.receiver');
 /** The key of the metadata on a prototype that has durable handlers. */
 export const DURABLE_DECLARATIONS = Symbol.for('mmmq.durable-handler.declarations');
 
+/** Precedes a durable handler's name in its topic. Messages are stored under it, so it must not change. */
+export const HANDLER_TOPIC_PREFIX = 'handler.';
+
 /** The injection token of what runs the durable handlers. */
 export const DURABLE_HANDLERS = Symbol.for('mmmq.durable-handlers');

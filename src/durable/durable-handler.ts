@@ -6,12 +6,9 @@ import {
   distinctProvidedObjects,
   resolveInScope,
 } from '../consumer/index.js';
-import { settingsError } from '../core/index.js';
+import { HANDLER_TOPIC_PREFIX, settingsError } from '../core/index.js';
 import { runAsHandler, type Trigger } from './current-handler.js';
 import { declarationsOf, type HandlerDeclaration } from './declarations.js';
-
-/** Messages are stored under it, so it must not change. */
-const TOPIC_PREFIX = 'handler.';
 
 /** What a kind of handler adds to the call of its method. */
 export interface CallHooks {
@@ -38,7 +35,7 @@ export class DurableHandler<Declaration extends HandlerDeclaration = HandlerDecl
   ) {
     this.name = first.name;
     this.decorator = first.decorator;
-    this.topic = `${TOPIC_PREFIX}${first.name}`;
+    this.topic = `${HANDLER_TOPIC_PREFIX}${first.name}`;
     this.label = `${provided.prototype.constructor.name}.${method}`;
     this.declarations = [first];
   }

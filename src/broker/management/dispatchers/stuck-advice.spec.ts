@@ -41,6 +41,9 @@ describe('the cause of a stuck message', () => {
 
   it('leads to advice without the settings that the dispatcher already has', () => {
     expect(adviceFor('timeout', { timeoutMs: 50 })).toMatch(/timeoutMs \(now 50\).*maxAttempts.*order: key/);
+    expect(adviceFor('timeout', { target: 'local', patterns: ['handler.mailer'] })).toContain(
+      'currentHandler().extend',
+    );
     expect(adviceFor('timeout', { maxAttempts: 3, order: 'key' })).not.toMatch(/maxAttempts|order/);
   });
 });

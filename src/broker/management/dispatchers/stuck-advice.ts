@@ -1,5 +1,5 @@
 import type { DispatcherRequest, StuckCause } from '../../../admin-api/index.js';
-import { isQueueTarget } from '../../../core/index.js';
+import { HANDLER_TOPIC_PREFIX, isQueueTarget } from '../../../core/index.js';
 import {
   describesDeferral,
   describesNack,
@@ -16,7 +16,9 @@ export interface Symptoms {
   readonly crashes: number;
 }
 
-type Settings = Pick<DispatcherRequest, 'order' | 'maxAttempts' | 'timeoutMs' | 'batch' | 'target'>;
+type Settings = Partial<
+  Pick<DispatcherRequest, 'order' | 'maxAttempts' | 'timeoutMs' | 'batch' | 'target' | 'patterns'>
+>;
 
 export function causeOf({ reason = '', isOverdue, crashes }: Symptoms): StuckCause {
   if (isOverdue) return 'running';
@@ -33,7 +35,7 @@ export function causeOf({ reason = '', isOverdue, crashes }: Symptoms): StuckCau
 
 /** What to change. It names only the settings that the dispatcher does not have yet. */
 export function adviceFor(cause: StuckCause, settings: Settings): string {
-  const { order = 'topic', maxAttempts, timeoutMs, batch, target } = settings;
+  const { order = 'topic', maxAttempts, timeoutMs, batch, target, patterns } = settings;
   if (isQueueTarget(target) && cause !== 'other')
     return 'The job queue cannot take the job. Remove finished jobs, or check the disk or engine. The message waits.';
   const raise = `raise timeoutMs${timeoutMs === undefined ? '' : ` (now ${timeoutMs})`}`;
@@ -41,16 +43,18 @@ export function adviceFor(cause: StuckCause, settings: Settings): string {
   const mayUseKeys = order === 'topic' && batch === undefined && (target ?? 'local') === 'local';
   const useKeys = mayUseKeys ? ['With order: key, other keys would not wait for it.'] : [];
   const [consumer, resend] = target === 'local' ? ['listener', 'retry'] : ['consumer', 'resend'];
+  const isHandler = target === 'local' && patterns?.[0]?.startsWith(HANDLER_TOPIC_PREFIX) === true;
+  const context = isHandler ? 'currentHandler()' : 'context';
   const sentences: Record<StuckCause, readonly string[]> = {
     running: [
-      `If the listener needs this long and does not call context.extend(ms), ${raise}.`,
-      'If it hangs, make it stop when context.signal aborts.',
+      `If the listener needs this long and does not call ${context}.extend(ms), ${raise}.`,
+      `If it hangs, make it stop when ${context}.signal aborts.`,
       ...useKeys,
     ],
-    timeout: [`If the ${consumer} needs longer, ${raise} or call context.extend(ms).`, giveUp, ...useKeys],
+    timeout: [`If the ${consumer} needs longer, ${raise} or call ${context}.extend(ms).`, giveUp, ...useKeys],
     abandoned: [
       'The listener never returned.',
-      `Make it stop when context.signal aborts, or ${raise} or call context.extend(ms).`,
+      `Make it stop when ${context}.signal aborts, or ${raise} or call ${context}.extend(ms).`,
       giveUp,
       ...useKeys,
     ],

@@ -1,6 +1,7 @@
 import type { FoundDelayed, FoundMessage, SearchRequest } from '../../../admin-api/index.js';
 import { parseJson } from '../../../common/json/index.js';
 import {
+  HANDLER_TOPIC_PREFIX,
   contentMatcher,
   DEAD_LETTER_PREFIX,
   isDeadLetterTopic,
@@ -23,7 +24,6 @@ const FIRST_READ_COUNT = 100;
 const PREVIEW_LENGTH = 200;
 /** What a preview shows before a match that is far from the start. */
 const PREVIEW_LEAD = 40;
-const HANDLER_TOPIC_PREFIX = 'handler.';
 /** How the content of a durable handler's message begins. */
 const EVENT_START = /^\{"event":("(?:[^"\\]|\\.){0,1000}").{0,1000}?,"args":/;
 
