@@ -41,8 +41,13 @@ export function prismaTransaction(transaction: PrismaTransaction | Prisma8Transa
 function prismaClientTransaction(transaction: PrismaTransaction): OutboxTransaction {
   // Safe despite the name: the SQL is fixed and the values are bound. A raw query would fail on the function's result
   // type.
-  const run: OutboxTransaction['query'] = (text, values) =>
-    startNow(() => transaction.$executeRawUnsafe(text, ...values));
+  const run: OutboxTransaction['query'] = async (text, values) => {
+    const count = await startNow(() => transaction.$executeRawUnsafe(text, ...values));
+    // Prisma sends the statements of one tick as a batch. After one has failed, it skips the rest, but resolves them.
+    // An application's own wrapper, which has only the one method, may never return a count.
+    if (count === undefined && hasMethod(transaction, '$queryRawUnsafe')) throw new Error(CALL_OUTLIVED);
+    return count;
+  };
   const scope = (transaction as { readonly [PRISMA_SCOPE]?: PrismaScope })[PRISMA_SCOPE];
   const depthOf = (): number => scope?.scopeState?.stack?.indexOf(scope.scopeId) ?? 0;
   return {
