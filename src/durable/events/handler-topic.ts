@@ -49,8 +49,9 @@ const UNKNOWN_CLASS_RETRY_MS = 5_000;
 /** A process can emit during its startup, before it has reported its classes. */
 const STARTUP_MS = 60_000;
 const UNTRACKED =
-  'was emitted in a transaction that is not tracked, which can commit without an event that it does not await; wrap ' +
-  'the adapter in trackTransactions, or use withTransaction (docs/start/transactions.md)';
+  'was emitted in a transaction that is not tracked, which can commit without an event that it does not await; add ' +
+  'trackTransactions(dataSource) or trackTransactions(prisma) where you create that client. With another library, ' +
+  'wrap its adapter in trackTransactions, or use withTransaction (docs/start/transactions.md)';
 const WITHOUT_TO_JSON = ". Payloads follow toJSON and @Exclude only with defaults: '0.7' (docs/events/payloads.md)";
 /** The remedy is the same for all handlers of an application. */
 const WARNED_OF_UNTRACKED = new WeakSet<HandlerHost>();
