@@ -22,7 +22,8 @@ interface Part {
  * Lets the calls of one kind share their statements in a tracked transaction, and keeps them in order.
  *
  * A call joins an earlier one while that call's mark is on its way. A connection answers in order, so the application
- * cannot have awaited a savepoint or a rollback between the two.
+ * cannot have awaited a savepoint or a rollback between the two. But Prisma and postgres.js can answer the mark and a
+ * later savepoint together. With such a library, a call joins only until the process next handles I/O.
  */
 export class SharedWrites {
   /** The latest batch of each tracked transaction. */
@@ -66,6 +67,7 @@ class Batch {
     this.#depth = transaction.nestingDepth?.();
     this.#marked = marked;
     this.written = this.#write();
+    if (transaction.answersOneByOne !== true) queueMicrotask(() => process.nextTick(() => this.close()));
   }
 
   isIn(transaction: OutboxTransaction): boolean {

@@ -16,6 +16,8 @@ export interface OutboxTransaction {
   isOpen?(): boolean;
   /** @internal The library's own object. It shows that two results of an adapter are the same transaction. */
   identity?(): unknown;
+  /** @internal True if a statement is sent only after the one before it has been answered. */
+  readonly answersOneByOne?: boolean;
   /** @internal Grows as a nested transaction begins. For a library whose savepoint can overtake earlier statements. */
   nestingDepth?(): number;
 }

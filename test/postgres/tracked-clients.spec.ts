@@ -194,7 +194,7 @@ describe('a tracked client', () => {
     2 * HANG_MS,
   );
 
-  it('adds no statement to a transaction without calls, and leaves other clients and the array form alone', async () => {
+  it('sends no statement without a call, and leaves other clients and the array form alone', async () => {
     const { place, expectStored } = await start();
     const source = await newSource();
     const statements = statementsOf(source);
@@ -311,6 +311,16 @@ describe('calls that wait together', () => {
     2 * HANG_MS,
   );
 
+  it('share their statements on Prisma too', async () => {
+    const { emitter } = await start();
+    let statements = 0;
+    const query = { $executeRawUnsafe: ({ args, query: run }) => ((statements += 1), run(args)) };
+    await declined(ofPrisma(trackTransactions(newPrisma().$extends({ query }))), () =>
+      Promise.all(numbersTo(100).map((n) => emitter.emitAsync('placed', n))),
+    );
+    expect(statements).toBe(2);
+  });
+
   it('add their jobs in order, past an invalid one and one with a mark of its own', async () => {
     const { queue } = await start();
     const own = keep(new (class extends Queue {})('mail', queue.opts));
@@ -321,6 +331,27 @@ describe('calls that wait together', () => {
     await source.transaction(() => Promise.allSettled(numbersTo(100).map(add)));
     expect(statements).toHaveLength(8);
     expect((await queue.getWaiting()).map(({ data }) => data.n)).toEqual(numbersTo(100).slice(1));
+  });
+
+  it('share one insert if each follows a query of its own', async () => {
+    const { producer } = await start();
+    const source = await newSource();
+    const statements = statementsOf(source);
+    await declined(ofTypeOrm(source), (manager) =>
+      Promise.all(numbersTo(20).map((n) => manager.query('SELECT 1').then(() => producer.produce('row', n)))),
+    );
+    expect(statements.filter((text) => text.includes('INSERT'))).toHaveLength(1);
+  });
+
+  it('share nothing across a savepoint that Prisma answers together with the mark', async () => {
+    const { queue } = await start();
+    await trackTransactions(newPrisma()).$transaction(async (tx) => {
+      const before = queue.add('before', {});
+      await tx.$executeRawUnsafe('SAVEPOINT own');
+      const inside = queue.add('inside', {});
+      await Promise.allSettled([tx.$executeRawUnsafe('ROLLBACK TO own'), before, inside]);
+    });
+    expect((await queue.getJobs()).map(({ name }) => name)).not.toContain('inside');
   });
 
   it('split a large insert, and are not overtaken while a schema is slow', async () => {

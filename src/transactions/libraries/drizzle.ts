@@ -47,6 +47,7 @@ export function drizzleTransaction<Query>(
       );
       return hasMethod(client, 'savepoint') ? unlessAbandoned(client as PostgresJsTransaction, statement) : statement;
     },
+    answersOneByOne: !hasMethod(client, 'savepoint'),
     identity: () => transaction,
     isOpen: () => hasMethod(transaction, 'rollback'),
   };

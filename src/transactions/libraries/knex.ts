@@ -16,6 +16,7 @@ export function knexTransaction(transaction: KnexTransaction): OutboxTransaction
   return {
     // Knex numbers parameters itself. Each appears in the SQL once and in order.
     query: (text, values) => startNow(() => transaction.raw(text.replaceAll(/\$\d+/g, '?'), [...values] as never)),
+    answersOneByOne: true,
     identity: () => transaction,
     isOpen: () =>
       fieldOf(transaction, 'isTransaction') === true &&

@@ -15,6 +15,7 @@ export function kyselyTransaction(transaction: KyselyTransaction): OutboxTransac
   const is = (name: string): boolean => fieldOf(transaction, name) === true;
   return {
     query: kyselyQueryOf(transaction),
+    answersOneByOne: true,
     identity: () => transaction,
     isOpen: () => is('isTransaction') && !is('isCommitted') && !is('isRolledBack'),
   };

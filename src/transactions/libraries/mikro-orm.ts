@@ -27,6 +27,7 @@ export function mikroOrmTransaction(entityManager: MikroOrmEntityManager): Outbo
   };
   return {
     query: async (text, values) => inner().query(text, values),
+    answersOneByOne: true,
     identity: () => entityManager.getTransactionContext(),
     isOpen: () => inner().isOpen?.() === true,
   };

@@ -17,6 +17,7 @@ export function pgTransaction(client: PgClient): OutboxTransaction {
     return failing(() => wrongHandle('pgTransaction', client, 'the client that has run BEGIN'));
   return {
     query: (text, values) => client.query(text, [...values]),
+    answersOneByOne: true,
     identity: () => client,
     isOpen: () => !('idleCount' in client),
   };

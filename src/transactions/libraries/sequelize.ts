@@ -36,6 +36,7 @@ export function sequelizeTransaction(handle: SequelizeTransaction | SequelizeIns
   return {
     query: async (text, values) =>
       sequelize.query(text, { ...SEQUELIZE_QUERY, bind: [...values], transaction } as never),
+    answersOneByOne: true,
     identity: () => transaction ?? namespace?.get('transaction'),
     isOpen: () => {
       const used = transaction ?? namespace?.get('transaction');

@@ -15,6 +15,7 @@ export function typeOrmTransaction(manager: TypeOrmManager): OutboxTransaction {
     return failing(() => wrongHandle('typeOrmTransaction', manager, 'the manager of dataSource.transaction(…)'));
   return {
     query: (text, values) => manager.query(text, [...values]),
+    answersOneByOne: true,
     identity: () => fieldOf(manager, 'queryRunner') ?? manager,
     isOpen: () => fieldOf(fieldOf(manager, 'queryRunner') ?? manager, 'isTransactionActive') === true,
   };
