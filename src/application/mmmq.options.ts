@@ -207,7 +207,7 @@ export interface MmmqOptions extends DurableOptions {
    * Gets the error of each failed attempt of a listener or a job, also of a hang or a crash that was the last attempt.
    * It is not awaited, and cannot change what happens to the message or the job.
    *
-   *     onError: (error, { attempt, isLastAttempt }) => (attempt === 1 || isLastAttempt) && Sentry.captureException(error)
+   *     onError: (error, { attempt }) => attempt === 1 && Sentry.captureException(error)
    *
    * It may be the class of a provider with the method `onError`. That provider may inject `Producer` or a queue.
    */
