@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { Database } from '../../src/engines/postgres/database.js';
 import { grantsOf } from '../../src/engines/postgres/schema/index.js';
+import { migrateOutbox } from '../../src/outbox/migrate.js';
 import { prepareQueues } from '../../src/queues/postgres/schema/prepare-queues.js';
 import { runProgram } from '../postgres/local-postgres.js';
 import { dumpSchema } from '../postgres/schema-dump.js';
@@ -40,24 +41,35 @@ async function stateOf(url: string) {
   return [await dumpSchema(url, SCHEMA), await sql(url, `SELECT ${counts.join()}`)];
 }
 
-/** Backs up a release's database, and then upgrades it. */
-async function upgraded(name: string) {
+/** Loads a release's database, and backs it up. */
+async function backedUp(name: string, schema: string) {
   const [url, dump] = [await server.createDatabase(), join(await newDirectory(), 'dump')];
   await loadDump(url, name);
-  await runProgram('pg_dump', ['--format=custom', `--schema=${SCHEMA}`, `--file=${dump}`, url]);
-  await prepare(url);
-  const state = await stateOf(url);
-  await sql(url, `DELETE FROM ${SCHEMA}.messages; DELETE FROM ${SCHEMA}.job_rows`);
+  await runProgram('pg_dump', ['--format=custom', `--schema=${schema}`, `--file=${dump}`, url]);
   const restoreOverIt = () =>
     runProgram('pg_restore', ['--clean', '--if-exists', '-d', url, dump]).catch((error: Error) => {
       if (!error.message.includes('errors ignored on restore')) throw error;
     });
-  return { url, dump, state, restoreOverIt };
+  async function restoreByManual(): Promise<void> {
+    await sql(url, /'(ALTER SCHEMA mmmq_broker RENAME .*)'/.exec(MANUAL)[1].replace(SCHEMA, schema));
+    await runProgram('pg_restore', [.../pg_restore (.*) "\$DATABASE_URL"/.exec(MANUAL)[1].split(' '), url, dump]);
+    await sql(url, /`(DROP SCHEMA \w+ CASCADE)`/.exec(MANUAL)[1]);
+  }
+  return { url, restoreOverIt, restoreByManual };
+}
+
+/** After the backup, the schema is migrated and loses its data. */
+async function upgraded(name: string) {
+  const backup = await backedUp(name, SCHEMA);
+  await prepare(backup.url);
+  const state = await stateOf(backup.url);
+  await sql(backup.url, `DELETE FROM ${SCHEMA}.messages; DELETE FROM ${SCHEMA}.job_rows`);
+  return { ...backup, state };
 }
 
 describe('a dump from before an upgrade', () => {
   it.each(DUMPS)("is repaired or rejected after --clean, and restores by the manual's steps: %s", async (name) => {
-    const { url, dump, state, restoreOverIt } = await upgraded(name);
+    const { url, state, restoreOverIt, restoreByManual } = await upgraded(name);
     await restoreOverIt();
     if (MIXED.test(name)) await expect(prepare(url)).rejects.toThrow('rename the schema, and restore the dump again');
     else {
@@ -65,9 +77,7 @@ describe('a dump from before an upgrade', () => {
       expect(await stateOf(url)).toEqual(state);
     }
 
-    await sql(url, /'(ALTER SCHEMA mmmq_broker RENAME .*)'/.exec(MANUAL)[1]);
-    await runProgram('pg_restore', [.../pg_restore (.*) "\$DATABASE_URL"/.exec(MANUAL)[1].split(' '), url, dump]);
-    await sql(url, /`(DROP SCHEMA \w+ CASCADE)`/.exec(MANUAL)[1]);
+    await restoreByManual();
     await prepare(url);
     expect(await stateOf(url)).toEqual(state);
   });
@@ -88,5 +98,17 @@ describe('a dump from before an upgrade', () => {
     expect(await engine.nodes().finally(() => engine.close())).toContainEqual(
       expect.objectContaining({ isSelf: true }),
     );
+  });
+
+  it("of the first release's outbox is rejected after --clean, and restores by the manual's steps", async () => {
+    const { url, restoreOverIt, restoreByManual } = await backedUp('outbox.sql', 'mmmq_outbox');
+    const migrate = () => migrateOutbox(url, 'mmmq_outbox', { cdc: true });
+    const events = () => sql(url, 'SELECT e::text FROM mmmq_outbox.outbox_event e ORDER BY 1');
+    await migrate();
+    const before = await events();
+    await restoreOverIt();
+    await expect(migrate()).rejects.toThrow('rename the schema, and restore the dump again');
+    await restoreByManual();
+    expect([await migrate(), await events()]).toEqual([['0002_cdc'], before]);
   });
 });

@@ -15,6 +15,9 @@ export const SqlState = {
   NO_TABLE: '42P01',
 } as const;
 
+/** The states for a relation, function or other object that exists already. */
+export const NAME_TAKEN: readonly string[] = ['42P07', '42710', '42723'];
+
 /** Properties in which libraries store a wrapped error. */
 const WRAPPERS = [
   'cause',

@@ -1,6 +1,8 @@
 import type { Client, ClientConfig } from 'pg';
+import { errorMessage } from '../../core/index.js';
 import { missingPackage } from '../options/index.js';
 import { checkPeerVersion } from '../packaging/index.js';
+import { NAME_TAKEN, serverErrorOf } from './database-errors.js';
 import { whenAvailable } from './database-wait.js';
 import { isolatedClientClass } from './isolated-client.js';
 import type { MigrateOptions } from './migrate.options.js';
@@ -101,14 +103,23 @@ async function begun(client: Client, schema: string): Promise<Client> {
 
 /** Asks the server for the role's privileges, because the runner drops the SQLSTATE of some errors. */
 async function explained(set: MigrationSet, client: Client, schema: string, error: unknown): Promise<unknown> {
-  const reason = await client
+  const denial = await client
     .query('ROLLBACK')
     .then(() => missingGrant(client, schema, `${set.subject}_migration`))
     .catch(() => undefined);
+  const reason = denial ?? takenName(error);
   if (reason === undefined) return error;
   return set.failure(`cannot migrate the ${set.subject} in schema ${JSON.stringify(schema)}: ${reason}`, {
     cause: error,
   });
+}
+
+function takenName(error: unknown): string | undefined {
+  if (!NAME_TAKEN.includes(serverErrorOf(error).sqlState ?? '')) return undefined;
+  return (
+    `${errorMessage(error)}; if an older dump was restored over this schema, rename the schema, and restore the dump ` +
+    'again (see "Restore or fail over PostgreSQL" in docs/operations/postgres.md)'
+  );
 }
 
 /** The client for the runner, which must not begin or end transactions of its own. */

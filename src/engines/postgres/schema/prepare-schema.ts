@@ -1,4 +1,4 @@
-import { serverErrorOf, SqlState, whenAvailable } from '../../../common/postgres/index.js';
+import { NAME_TAKEN, serverErrorOf, SqlState, whenAvailable } from '../../../common/postgres/index.js';
 import {
   databaseFlags,
   ErrorCode,
@@ -59,7 +59,6 @@ export const OPTIONAL: readonly Migration[] = [
 const MIN_SERVER_VERSION = 130_000;
 const UNTRUSTED_CERTIFICATE = /self.signed certificate|unable to (get|verify) .*certificate/;
 const NO_PRIMARY_KEY = '42P10';
-const NAME_TAKEN = ['42P07', '42710', '42723'];
 /** Neon's servers keep no data on their own disks. A commit waits for its storage service instead. */
 const RISKS_POWER_LOSS = `current_setting('fsync') = 'off'
   AND coalesce(current_setting('neon.timeline_id', true), '') = ''`;
