@@ -139,6 +139,7 @@ describe('an operator sees', () => {
     isDown = false;
     for (const wrong of ['', ' mailer --all', ' --all --topic mail.a'])
       expect((await cli(web, `listeners retry${wrong}`)).code).toBe(2);
+    expect((await cli(web, 'listeners retry --all --dry-run')).output).toContain(`This retries ${count} messages`);
     expect((await cli(web, 'listeners retry --all')).output).toContain(`Retrying ${count} messages now`);
     await until(async () => (await web.get('overview')).lag === 0);
   });
@@ -172,5 +173,19 @@ describe('an operator sees', () => {
     expect(output).toMatch(
       /^Attempt 1 +\d{4}-\S+ .*no such mailbox\n.*\n +at .*explode[^]*^Attempt 2 .*no such mailbox\n$/m,
     );
+  });
+});
+
+it("accepts the console's words on the command line, and names the option of a listener", async () => {
+  const node = await start(new MemoryEngine(), explode, { maxResends: 0 });
+  for (const key of ['ada', 'bob']) await publish(node, key);
+  await until(async () => (await node.get('overview')).deadLettersOpen === 2);
+  for (const search of ['messages mail.a', 'dead-letters list mailer'])
+    expect((await cli(node, `${search} --text ada`)).output.match(/"(ada|bob)"/g)).toEqual(['"ada"']);
+  expect((await cli(node, 'find --text ada')).output).toContain('dead letter');
+  expect((await cli(node, 'topics list --text dlq')).output.match(/dlq\.mailer|mail\.a/g)).toEqual(['dlq.mailer']);
+  expect(await cli(node, 'listeners set mailer --timeout 5s --concurrency 3')).toMatchObject({
+    code: 2,
+    notes: expect.stringContaining('set events.listeners.mailer.concurrency and events.listeners.mailer.timeoutMs of'),
   });
 });

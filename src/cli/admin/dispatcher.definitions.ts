@@ -7,6 +7,7 @@ import { CommandError, ifFound } from './command.error.js';
 import { type EndpointFlags, endpointSettings, withEndpointFlags, withRemovalFlags } from './dispatcher.endpoint.js';
 import { type FlowFlags, flowSettings, withFlowFlags, withFlowRemovalFlags } from './dispatcher.flow.js';
 import { counted } from './human.js';
+import { listenerAdvice } from './listener-options.js';
 
 interface SettingOptions extends EndpointFlags, FlowFlags {
   readonly pattern?: readonly string[];
@@ -75,7 +76,16 @@ async function add(context: Context<SettingOptions>, name: string): Promise<void
 }
 
 async function set(context: Context<SettingOptions>, name: string): Promise<void> {
-  const { settings } = await context.client.get<DispatcherDetail>(route`dispatchers/${name}`, { limit: 1 });
+  const { settings, source } = await context.client.get<DispatcherDetail>(route`dispatchers/${name}`, { limit: 1 });
+  if (settings.target === 'local')
+    throw new CommandError(
+      `the listener ${name} is defined in its application: ${listenerAdvice(name, context.options)}`,
+    );
+  // Only the patterns of a stopped application are known.
+  if (source !== 'api' && (settings.host ?? settings.url) === undefined)
+    throw new CommandError(
+      `${name} is defined in its application, so change it there. For a listener, ${listenerAdvice(name, context.options)}`,
+    );
   const detail = await put(context, name, settings);
   // A hidden value may have changed.
   const mayDiffer = context.options.header !== undefined || context.options.endpoint?.includes('?') === true;

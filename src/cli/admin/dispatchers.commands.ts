@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import type { DispatcherDetail, Overview, SeekTarget, TopicDetail } from '../../admin-api/index.js';
 import { offset, positive } from './arguments.js';
 import { route } from './broker.client.js';
-import { type Commands, confirm, type Context, YES } from './command-context.js';
+import { type Commands, confirm, type Context, DRY_RUN, printDryRun, YES } from './command-context.js';
 import { CommandError } from './command.error.js';
 import { addDefinitionCommands } from './dispatcher.definitions.js';
 import { detailLines, DISPATCHER_LIST_COLUMNS } from './dispatcher.views.js';
@@ -52,6 +52,7 @@ export function addDispatcherCommands(program: Command, commands: Commands): voi
       .command('retry [name]')
       .description('retry now, instead of after the backoff')
       .option('--all', 'the waiting messages of every listener and dispatcher that is not paused')
+      .option(...DRY_RUN)
       .option(...TOPIC),
     retry,
   );
@@ -92,14 +93,17 @@ async function retry(context: Context<{ topic?: string; all?: true }>, name: str
   const { client, output, options } = context;
   const { topic, all = false } = options;
   if (all === (name !== undefined)) throw new CommandError('give either a name or --all');
+  if (!all && options.dryRun === true) throw new CommandError('--dry-run needs --all');
   if (name !== undefined) return act(context, name, 'retry', { topic }, `Retrying ${name}`);
   if (topic !== undefined) throw new CommandError('--topic needs a name instead of --all');
   const { dispatchers } = await client.get<Overview>('overview');
   // A report of another node may not show the newest failures, so this includes those without any.
   const running = dispatchers.filter(({ paused, stopped }) => !paused && stopped !== true);
   if (running.length === 0) throw new CommandError('nothing can retry, because every listener is stopped or paused');
-  for (const each of running) await client.post(route`dispatchers/${each.name}/retry`, {});
   const waiting = running.reduce((sum, { waitingRetries }) => sum + waitingRetries, 0);
+  if (options.dryRun === true)
+    return void (await printDryRun(context, `This retries ${counted(waiting, 'message')} now`, { selected: waiting }));
+  for (const each of running) await client.post(route`dispatchers/${each.name}/retry`, {});
   const result = { dispatchers: running.map((each) => each.name), waiting };
   return output.result(result, () => [`Retrying ${counted(waiting, 'message')} now.`]);
 }

@@ -9,11 +9,13 @@ import {
 } from '../../admin-api/index.js';
 import { positive } from './arguments.js';
 import type { Commands, Context } from './command-context.js';
+import { CommandError } from './command.error.js';
 import { amount, instant } from './human.js';
 import { outcomeDetail, outcomeText } from './outcome.views.js';
 import type { Suggest } from './suggestions.js';
 
 interface FindOptions {
+  readonly text?: string;
   readonly limit: number;
   readonly until?: number;
 }
@@ -24,13 +26,19 @@ export function addFindCommand(program: Command, commands: Commands): void {
   const command = program
     .command('find')
     .description('search messages, delayed messages, dead letters and jobs, newest first')
-    .argument('<text>', 'text in the content or data, ignoring case, or an exact id or key')
+    .argument('[text]', 'text in the content or data, ignoring case, or an exact id or key')
+    .option('--text <text>', 'the same as the argument')
     .option('--limit <count>', `print at most this many, up to ${MAX_SEARCH_LIMIT}`, positive, DEFAULT_SEARCH_LIMIT)
     .option('--until <time>', 'only up to this time: RFC 3339, epoch milliseconds or an age such as 2h', commands.time);
   commands.define(command, find);
 }
 
-async function find({ client, output, shell, options }: Context<FindOptions>, text: string): Promise<void> {
+async function find(
+  { client, output, shell, options }: Context<FindOptions>,
+  given: string | undefined,
+): Promise<void> {
+  const [text, second] = [given, options.text].filter((each) => each !== undefined);
+  if (text === undefined || second !== undefined) throw new CommandError('give one text to find');
   const { items: handlers } = await client.get<FoundHandlers>('search/handlers', { text });
   const request = { text, limit: options.limit, until: options.until };
   for await (const { next, ...step } of searchSteps(request, (body) => client.post<SearchStep>('search', body))) {

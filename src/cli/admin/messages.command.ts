@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import type { MessageOutcomes, MessageSearch, MessageView, Page } from '../../admin-api/index.js';
 import { readStored } from '../../message/index.js';
 import { jsonOnOneLine } from '../format-lines.js';
+import { withAlias } from '../like-options.js';
 import { offset } from './arguments.js';
 import { type BrokerClient, route } from './broker.client.js';
 import type { Commands, Context } from './command-context.js';
@@ -38,10 +39,11 @@ export function addMessagesCommand(program: Command, commands: Commands): void {
 
 /** Adds the options of a {@link MessageSearch}. */
 export function searching(command: Command): Command {
-  return command
+  command
     .option('--id <id>', 'only messages with this id')
     .option('--key <key>', 'only messages with this key')
     .option('--content <text>', 'only messages whose content contains this text, ignoring case');
+  return withAlias(command, '--text <text>', '--content');
 }
 
 /** The content as it was published, on one line. It is not parsed, so no number is rounded. */

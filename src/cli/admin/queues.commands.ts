@@ -14,6 +14,7 @@ import {
   type QueueView,
 } from '../../admin-api/index.js';
 import { ExitCode } from '../exit-code.js';
+import { withAlias } from '../like-options.js';
 import { type Commands, confirm, type Context, DRY_RUN, printDryRun, YES } from './command-context.js';
 import { CommandError } from './command.error.js';
 import { counted } from './human.js';
@@ -59,7 +60,13 @@ export function addQueueCommands(program: Command, commands: Commands): void {
       .option('--until <time>', 'only jobs added before this time', commands.time);
 
   commands.define(
-    paged(command('list', 'list the queues').option('--search <text>', 'only names that contain this text')),
+    paged(
+      withAlias(
+        command('list', 'list the queues').option('--search <text>', 'only names that contain this text'),
+        '--text <text>',
+        '--search',
+      ),
+    ),
     list,
   );
   commands.define(command('show <queue>', "show a queue's counts, rates, limits and workers"), show);

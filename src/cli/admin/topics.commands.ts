@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import type { Holder, KeptMessages, TopicDetail, TopicView, TrimResult } from '../../admin-api/index.js';
 import { ExitCode } from '../exit-code.js';
+import { withAlias } from '../like-options.js';
 import { route } from './broker.client.js';
 import { type Commands, confirm, type Context, DRY_RUN, printDryRun, YES } from './command-context.js';
 import { age, amount, counted, size } from './human.js';
@@ -22,7 +23,13 @@ const TOPIC_COLUMNS: readonly Column<TopicView>[] = [
 export function addTopicCommands(program: Command, commands: Commands): void {
   const topics = program.command('topics').description('list, inspect and purge topics');
   commands.define(
-    paged(topics.command('list').description('list topics').option('--search <text>', 'only names with this text')),
+    paged(
+      withAlias(
+        topics.command('list').description('list topics').option('--search <text>', 'only names with this text'),
+        '--text <text>',
+        '--search',
+      ),
+    ),
     (context: Context<PageOptions & { search?: string }>) => {
       const query = { search: context.options.search };
       return printList(context, { path: 'topics', query, columns: TOPIC_COLUMNS, noun: 'topics' });
