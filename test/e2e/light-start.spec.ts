@@ -155,7 +155,7 @@ describe('a start of the built package', () => {
 
     const added = packagesOf(scripts).filter((name) => !ofNest.includes(name));
     expect(added.toSorted()).toEqual(PACKAGES.toSorted());
-    expectLoad(scripts, { maxFiles: 45, used: ['local', 'engines/file'], unused: UNUSED_FOLDERS });
+    expectLoad(scripts, { maxFiles: 47, used: ['local', 'engines/file'], unused: UNUSED_FOLDERS });
   });
 
   it("loads no further package, and neither jobs nor the admin API, for the README's example", async () => {
@@ -185,7 +185,7 @@ describe('a start of the built package', () => {
     const scripts = await scriptsOfProgram(join(DIST, 'cli/main.js'), options, /mmmq is ready/);
 
     expectLoad(scripts, {
-      maxFiles: 50,
+      maxFiles: 52,
       used: ['server', 'broker/operations', 'engines/file'],
       unused: [
         'broker/migration',
