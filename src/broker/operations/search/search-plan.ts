@@ -8,6 +8,8 @@ const KINDS = ['topic', 'delayed-messages', 'job-id', ...QUEUE_JOB_STATES] as co
 /** The others are stored by due time or priority, so any of their entries can be the newest. */
 const IN_TIME_ORDER: ReadonlySet<Source['kind']> = new Set(['topic', 'completed', 'failed']);
 const MAX_SOURCES = SEARCH_LIMITS.topics + SEARCH_LIMITS.queues * KINDS.length;
+/** The reads that run concurrently. In a busy process, each waits for several turns of the event loop. */
+const [FIRST_READS, LATER_READS] = [64, 8];
 const MAX_NOTES = 20;
 const MAX_NAMES = 5;
 const MAX_TEXT_LENGTH = 65_536;
@@ -71,7 +73,6 @@ const STATE = object<State>({
 /** Decides what a search reads next, and when it ends. Its whole state is the cursor, so any node can continue. */
 export class SearchPlan {
   private readonly state: State;
-  private reads = 0;
 
   /** @throws {OperationError} 400 for an invalid cursor */
   constructor(
@@ -86,17 +87,18 @@ export class SearchPlan {
     return this.state.times[this.limit - 1] ?? -Infinity;
   }
 
-  /** First the end of every source, and then the one with the newest unread entries. Undefined at the end. */
-  get next(): Source | undefined {
-    if (this.isExhausted) return undefined;
+  /** The sources to read now: first the end of each, and then those with the newest unread entries. */
+  get next(): readonly Source[] {
+    if (this.isExhausted) return [];
     const { sources, times } = this.state;
-    const unread = sources.find(({ position }) => position === undefined);
-    if (unread !== undefined) return unread;
-    const { newest } = this;
-    const ordered = (newest?.reachedMs ?? 0) > this.floorMs ? newest : undefined;
-    const other = times.length < this.limit ? sources.find(({ kind }) => !IN_TIME_ORDER.has(kind)) : undefined;
-    // They take turns, so that a large backlog does not delay the recent messages.
-    return this.reads % 2 === 0 ? (ordered ?? other) : (other ?? ordered);
+    const unread = sources.filter(({ position }) => position === undefined);
+    // An item can move from the delayed messages to a topic, and between the lists of a queue, so those go in order.
+    if (unread[0]?.kind === 'delayed-messages') return [unread[0]];
+    if (unread.length > 0) return unread.filter(({ name }, at) => name !== unread[at - 1]?.name).slice(0, FIRST_READS);
+    const ordered = this.newestFirst.filter(({ reachedMs = 0 }) => reachedMs > this.floorMs);
+    const others = times.length < this.limit ? sources.filter(({ kind }) => !IN_TIME_ORDER.has(kind)) : [];
+    // Only one of the others, so that a large backlog does not delay the recent messages.
+    return [...ordered.slice(0, LATER_READS), ...others.slice(0, 1)];
   }
 
   add(sources: readonly Source[]): void {
@@ -110,7 +112,6 @@ export class SearchPlan {
 
   advance(source: Source, { items, count, bytes, rest, note }: Read<{ readonly at?: number | undefined }>): void {
     const { state } = this;
-    this.reads += 1;
     state.sources = [...state.sources.filter((each) => each !== source), ...(rest === undefined ? [] : [rest])];
     state.times = [...state.times, ...items.map(({ at = 0 }) => at)].sort((a, b) => b - a).slice(0, this.limit + 1);
     state.searched += count;
@@ -121,18 +122,18 @@ export class SearchPlan {
   get progress(): Omit<SearchStep, 'items'> {
     const { sources, searched, notes, times } = this.state;
     const total = sources.reduce((sum, { left }) => sum + left, searched);
-    if (this.next !== undefined)
+    if (this.next.length > 0)
       return { searched, total, notSearched: [], next: Buffer.from(JSON.stringify(this.state)).toString('base64url') };
     if (sources.length === 0 && times.length <= this.limit) return { searched, total, notSearched: notes, next: null };
     const cause = this.isExhausted ? 'has read as much as one search may' : `stops at ${counted(this.limit, 'result')}`;
     const what = sources.length === 0 ? 'older matches' : `the rest of ${namesOf(sources)}`;
-    const olderUntil = Math.max(this.floorMs, this.newest?.reachedMs ?? 0) || undefined;
+    const olderUntil = Math.max(this.floorMs, this.newestFirst[0]?.reachedMs ?? 0) || undefined;
     return { searched, total, notSearched: [`${what}: the search ${cause}`, ...notes], olderUntil, next: null };
   }
 
-  private get newest(): Source | undefined {
+  private get newestFirst(): readonly Source[] {
     const ordered = this.state.sources.filter(({ kind }) => IN_TIME_ORDER.has(kind));
-    return ordered.reduce((a, b) => ((b.reachedMs ?? 0) > (a?.reachedMs ?? 0) ? b : a), ordered[0]);
+    return ordered.sort((a, b) => (b.reachedMs ?? 0) - (a.reachedMs ?? 0));
   }
 
   private get isExhausted(): boolean {

@@ -32,7 +32,7 @@ async function filledNodes(): Promise<MemoryNode[]> {
   return nodes;
 }
 
-/** Each step does one read, and the nodes take turns. */
+/** Each step does one round of reads, and the nodes take turns. */
 async function find(nodes: MemoryNode[], request: SearchRequest) {
   const steps: SearchStep[] = [];
   const post = (body: SearchRequest) => nodes[steps.length % 2].app.get(SearchService).step(body, { aborted: true });
@@ -46,7 +46,7 @@ it('finds every match by time, with progress, while its steps go to different no
   const { found, steps, items, ...end } = await find(nodes, { text: 'needle' });
   expect(found).toEqual(Array.from({ length: 40 }, (_, index) => 3900 - 100 * index));
   expect(end).toEqual({ searched: COUNT, total: COUNT, notSearched: [], next: null });
-  expect(steps[1]).toMatchObject({ searched: 100, total: COUNT });
+  expect(steps[1]).toMatchObject({ searched: 300, total: COUNT });
   expect(items[0].preview).toMatch(/^…x+ Needle"$/);
   expect((await find(nodes, { text: 'key-7' })).found).toEqual([7]);
 });

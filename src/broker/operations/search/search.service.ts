@@ -69,11 +69,14 @@ export class SearchService {
     }
     const readFrom = this.readerFor(request);
     let matches: readonly Match[] = [];
-    for (let source = plan.next; source !== undefined; source = plan.next) {
+    const search = async (source: Source): Promise<void> => {
       const read = await readFrom(source).catch((error: unknown) => failedRead(source, error));
       const items = read.items.filter(({ at = 0 }) => at <= until);
       plan.advance(source, { ...read, items });
       if (items.length > 0) matches = newestFound([...matches, ...items], limit);
+    };
+    for (let sources = plan.next; sources.length > 0; sources = plan.next) {
+      await Promise.all(sources.map(search));
       // A read from memory or the page cache may never leave the microtask queue.
       await setImmediate();
       if (signal.aborted || performance.now() >= endsAtMs) break;
