@@ -618,6 +618,15 @@ describe('mmmq queues', () => {
   });
 });
 
+it('finds a text only with the scope read, shows progress, and prints no control character', async () => {
+  await ok(['publish', 'sought', JSON.stringify(`needle ${ESCAPES}`)]);
+  const asReader = { env: { MMMQ_TOKEN: 'mmmq_reader' } };
+  expect(await ok('find needle', asReader)).toMatch(/message {2}sought {2}"needle [^]*Found 1 in/);
+  expect(running.at(-1)?.bars.at(-1)).toMatch(/^\d+\/\d+ 1 found$/);
+  const refused = await run('find needle', { env: { MMMQ_TOKEN: 'mmmq_limited' } });
+  expect(refused).toMatchObject({ output: '', notes: expect.stringContaining('lacks the scope read') });
+});
+
 it('has a command for every route of the OpenAPI document', async () => {
   const document = await readFile(join(import.meta.dirname, '../../../docs/reference/openapi.json'), 'utf8');
   const routes = Object.entries<object>(JSON.parse(document).paths).flatMap(([path, methods]) =>
