@@ -77,15 +77,12 @@ async function add(context: Context<SettingOptions>, name: string): Promise<void
 
 async function set(context: Context<SettingOptions>, name: string): Promise<void> {
   const { settings, source } = await context.client.get<DispatcherDetail>(route`dispatchers/${name}`, { limit: 1 });
+  const advice = listenerAdvice(name, context.options);
   if (settings.target === 'local')
-    throw new CommandError(
-      `the listener ${name} is defined in its application: ${listenerAdvice(name, context.options)}`,
-    );
+    throw new CommandError(`the listener ${name} is defined in its application: ${advice}`);
   // Only the patterns of a stopped application are known.
   if (source !== 'api' && (settings.host ?? settings.url) === undefined)
-    throw new CommandError(
-      `${name} is defined in its application, so change it there. For a listener, ${listenerAdvice(name, context.options)}`,
-    );
+    throw new CommandError(`${name} is defined in its application, so change it there. For a listener, ${advice}`);
   const detail = await put(context, name, settings);
   // A hidden value may have changed.
   const mayDiffer = context.options.header !== undefined || context.options.endpoint?.includes('?') === true;

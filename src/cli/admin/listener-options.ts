@@ -24,5 +24,5 @@ export function listenerAdvice(name: string, flags: object): string {
     flag in flags ? `${path}.${option}` : [],
   );
   const topics = 'pattern' in flags ? ' Its decorator has its topics.' : '';
-  return `set ${options.join(' and ') || path} of MmmqModule (LocalModule has listeners.${name}), and restart.${topics}`;
+  return `set ${options.join(' and ') || path} of MmmqModule (LocalModule: listeners.${name}), and restart.${topics}`;
 }
