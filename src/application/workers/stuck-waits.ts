@@ -11,8 +11,7 @@ const OVER: readonly unknown[] = ['completed', 'failed', undefined];
 export async function stuckWaits(waits: readonly Wait[], workers: readonly ManagedWorker[]): Promise<Wait[]> {
   const served = new Set<string>();
   for (const wait of new Map(waits.map((each) => [each.queue, each])).values()) {
-    const own = workers.filter(({ queue }) => queue === wait.queue);
-    if (await isServedElsewhere(wait, own).catch(() => false)) served.add(wait.queue);
+    if (await isServedElsewhere(wait, workers).catch(() => false)) served.add(wait.queue);
   }
   const working = workers.filter(({ worker, active }) => active.size > 0 && !worker.isPaused());
   return waits.filter(({ queue, state }) => {
@@ -22,9 +21,11 @@ export async function stuckWaits(waits: readonly Wait[], workers: readonly Manag
   });
 }
 
-async function isServedElsewhere({ queue, session }: Wait, own: readonly ManagedWorker[]): Promise<boolean> {
-  if (own.length === 0) return (await session.clients()).some((client) => client.isWorker && client.queue === queue);
+async function isServedElsewhere({ queue, session }: Wait, workers: readonly ManagedWorker[]): Promise<boolean> {
+  const own = workers.filter((worker) => worker.queue === queue);
+  const [active = 0, ...ready] = await session.call('count', queue, ['active', 'waiting', 'prioritized']);
+  if (workers.length === 0 || (own.length === 0 && ready.every((count) => count === 0)))
+    return (await session.clients()).some((client) => client.isWorker && client.queue === queue);
   // Other processes may have paused their workers too, and wait for ours. So only an active job is proof.
-  const [active = 0] = await session.call('count', queue, ['active']);
   return active > own.reduce((sum, worker) => sum + worker.active.size, 0);
 }
