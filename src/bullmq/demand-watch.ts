@@ -30,9 +30,10 @@ export interface DemandListener {
   onWait(wait: JobWait): () => void;
   /**
    * @param id of the job that was read, or undefined for the queue's waiting jobs
+   * @param call the method and its arguments
    * @param isLoop whether the same `Job` object was asked before. Separate requests for a status do not do that.
    */
-  onRead(queue: string, id: string | undefined, isLoop?: boolean): void;
+  onRead(queue: string, id: string | undefined, call: string, isLoop?: boolean): void;
 }
 
 const listeners = new WeakMap<Session, DemandListener>();
@@ -55,15 +56,15 @@ export function watchDemand(
     wrapStateRead('isCompleted');
   }
   const queue = backend.qualifiedName;
-  const onJob = (id: string): void => listener.onRead(queue, String(id));
-  const onLists = (types: string[]): void => {
-    if (types.some((type) => listNameOf(type) === 'waiting')) listener.onRead(queue, undefined);
+  const onJob = (id: string, call: string): void => listener.onRead(queue, String(id), call);
+  const onLists = (types: string[], call: string): void => {
+    if (types.some((type) => listNameOf(type) === 'waiting')) listener.onRead(queue, undefined, call);
   };
   const reads = { getState: onJob, getJobData: onJob, getCounts: onLists, getRanges: onLists };
   for (const [method, report] of Object.entries(reads)) {
     const read = Reflect.get(backend, method) as (...args: unknown[]) => unknown;
     Reflect.set(backend, method, (first: never, ...others: unknown[]) => {
-      report(first);
+      report(first, [method, first, ...others].join());
       return read.call(backend, first, ...others);
     });
   }
@@ -90,7 +91,7 @@ function wrapStateRead(method: 'getState' | 'isCompleted'): void {
   Reflect.set(bullmq.Job.prototype, method, function (this: Job) {
     const session = sessionOf(this);
     if (session !== undefined && asked.has(this))
-      listeners.get(session)?.onRead(this.queueQualifiedName, String(this.id), true);
+      listeners.get(session)?.onRead(this.queueQualifiedName, String(this.id), method, true);
     asked.add(this);
     return read.call(this);
   });

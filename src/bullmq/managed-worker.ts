@@ -7,15 +7,15 @@ import { internalsOf, type Process, type WorkerInternals } from './worker-intern
 const CONTROL_ERRORS: readonly unknown[] = ['DelayedError', 'WaitingError', 'WaitingChildrenError'];
 
 /**
- * Decides on the attempts of a worker during a shutdown.
+ * Decides on the attempts of a worker during startup or a shutdown.
  * @internal
  */
 export interface AttemptRules {
   /** With false, the job goes back to its queue without a call of its processor. */
-  mayStart(job: Job): boolean;
+  mayStart?(job: Job): boolean;
   /** With false, the job goes back to its queue and uses no attempt. */
   mayFail(job: Job, error: unknown): Promise<boolean>;
-  onSuccess(job: Job): void;
+  onSuccess?(job: Job): void;
 }
 
 /**
@@ -48,8 +48,9 @@ export class ManagedWorker {
   }
 
   /** Makes `run` wait for the returned function. */
-  delayStart(): () => void {
+  delayStart(mayFail: AttemptRules['mayFail']): () => void {
     const { worker } = this;
+    this.#rules = { mayFail };
     const run = worker.run.bind(worker);
     let isDelayed = true;
     let running: Promise<void> | undefined;
@@ -107,11 +108,11 @@ export class ManagedWorker {
   }
 
   async #attempt(process: Process, job: Job, token: string, signal: AbortSignal | undefined): Promise<unknown> {
-    if (this.#rules?.mayStart(job) === false) return returnToQueue(job, token);
+    if (this.#rules?.mayStart?.(job) === false) return returnToQueue(job, token);
     this.active.add(job);
     try {
       const result = await process(job, token, signal);
-      this.#rules?.onSuccess(job);
+      this.#rules?.onSuccess?.(job);
       return result;
     } catch (error) {
       if (this.#rules === undefined || isControlError(error) || (await this.#rules.mayFail(job, error))) throw error;

@@ -1,9 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, describe, expect, it } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { BullModule, getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
 import type { Provider } from '@nestjs/common';
 import { Test, type TestingModule } from '@nestjs/testing';
-import { FlowProducer, type Job, type Queue, QueueEvents } from 'bullmq';
+import { FlowProducer, type Job, type Queue, QueueEvents, Worker } from 'bullmq';
+import { mmmqConnection } from '../../src/bullmq/index.js';
 import { MMMQ_CONNECTION, MmmqModule, type MmmqOptions } from '../../src/index.js';
 import { withMemoryStorage } from '../../src/testing/index.js';
 import { Gate } from '../support/gate.js';
@@ -33,7 +34,7 @@ function processor(name: string, work: (job: Job) => unknown = () => 'done', opt
   return Own;
 }
 
-async function start(processors: Provider[], hooks: object, options: MmmqOptions = {}): Promise<void> {
+async function compile(processors: Provider[], hooks: object, options: MmmqOptions = {}): Promise<void> {
   [warnings, started, closing] = [[], [], undefined];
   const queues = BullModule.registerQueue({ name: 'mail' }, { name: 'pdf' });
   const imports = [MmmqModule.forRoot({ jobs: true, ...options }), queues];
@@ -41,6 +42,10 @@ async function start(processors: Provider[], hooks: object, options: MmmqOptions
   app = await withMemoryStorage(Test.createTestingModule({ imports, providers }))
     .setLogger({ log() {}, error() {}, warn: (line: string) => void warnings.push(line) })
     .compile();
+}
+
+async function start(...given: Parameters<typeof compile>): Promise<void> {
+  await compile(...given);
   await app.init();
 }
 
@@ -49,6 +54,13 @@ const addMails = (length: number) => queue().addBulk(Array.from({ length }, () =
 const counts = () => queue().getJobCounts('completed', 'failed', 'waiting');
 const warningsOf = (option: string) => warnings.filter((line) => line.includes(option));
 const fail = () => Promise.reject(new Error('the pool is closed'));
+
+const startMail = () => addMails(1).then(() => until(() => started.length === 1));
+
+async function probe(): Promise<void> {
+  for (let poll = 0; poll < 5; poll += 1) await counts();
+  await sleep(MOMENT_MS);
+}
 
 function resultOf(job: Job): Promise<unknown> {
   const events = new QueueEvents(job.queueName, { connection: app.get(MMMQ_CONNECTION), lastEventId: '0' });
@@ -91,6 +103,57 @@ describe('at startup', () => {
     expect(started).toEqual(['pdf', 'hook ended', 'mail']);
   });
 
+  it.each(['no hook', 'an earlier hook'])('a health probe that %s has begun starts no job', async (origin) => {
+    const begun = new Gate();
+    let probed = origin === 'no hook' ? begun.opened.then(probe) : undefined;
+    const onModuleInit = () => void (probed ??= begun.opened.then(probe));
+    const onApplicationBootstrap = async () => {
+      await addMails(1);
+      begun.open();
+      await probed;
+      started.push('hook ended');
+    };
+    await start([processor('mail')], { onModuleInit, onApplicationBootstrap }, { defaults: '0.7' });
+    expect(started[0]).toBe('hook ended');
+  });
+
+  it("a probe that looks like a hook's poll fails no job", async () => {
+    let isReady = false;
+    const onApplicationBootstrap = async () => {
+      await addMails(5);
+      await until(() => probe().then(() => started.length > 0));
+      isReady = true;
+    };
+    await start([processor('mail', () => isReady || fail())], { onApplicationBootstrap }, { defaults: '0.7' });
+    await until(async () => (await queue().getJobCountByTypes('completed', 'failed')) === 5);
+    expect(await counts()).toEqual({ completed: 5, failed: 0, waiting: 0 });
+  });
+
+  it('a hook gets the error of the job that it awaits', async () => {
+    const onApplicationBootstrap = async () => resultOf(await queue().add('mail', {}));
+    const starting = start([processor('mail', fail)], { onApplicationBootstrap }, { defaults: '0.7' });
+    await expect(starting).rejects.toThrow('the pool is closed');
+  });
+
+  it('a shutdown starts no job, although the startup hooks go on', async () => {
+    const stopped = new Gate();
+    const onModuleInit = async () => {
+      await addMails(1);
+      closing = server.close();
+      await stopped.opened;
+    };
+    const onModuleDestroy = () => (stopped.open(), starting.then(() => sleep(MOMENT_MS)));
+    const onApplicationBootstrap = () =>
+      (late = new Worker('mail', async ({ name }) => started.push(name), { connection: app.get(MMMQ_CONNECTION) }));
+    let late: Worker;
+    const hooks = { onModuleInit, onApplicationBootstrap, onModuleDestroy, onApplicationShutdown: () => late.close() };
+    await compile([], hooks, { defaults: '0.7' });
+    const server = app.createNestApplication();
+    const starting = server.init();
+    await starting.then(close);
+    expect(started).toEqual([]);
+  });
+
   it('a failed hook starts no job', async () => {
     const hooks = { onApplicationBootstrap: () => addMails(1).then(fail) };
     await expect(start([processor('mail')], hooks, { defaults: '0.7' })).rejects.toThrow('the pool is closed');
@@ -109,6 +172,16 @@ it.each(['onApplicationBootstrap', 'onModuleDestroy'])('%s can await a flow over
   expect(started).toEqual(['pdf', 'mail']);
 });
 
+it('hooks can await jobs under fake timers', async () => {
+  const awaitJob = async () => resultOf(await queue().add('mail', {}));
+  const hooks = { onApplicationBootstrap: awaitJob, onModuleDestroy: awaitJob };
+  jest.useFakeTimers();
+  await start([processor('mail')], hooks, { defaults: '0.7' })
+    .then(close)
+    .finally(() => jest.useRealTimers());
+  expect(started).toHaveLength(2);
+});
+
 it.each(['startAfterHooks', 'drainBeforeHooks'])('jobs.%s must be a boolean', (name) => {
   expect(() => MmmqModule.forRoot({ jobs: { [name]: 'false' } })).toThrow(new RegExp(`jobs.${name}.*true or false`));
 });
@@ -122,8 +195,6 @@ describe('during the shutdown hooks', () => {
     void close();
     await begun.opened.then(request).finally(() => ended.open());
   }
-
-  const startMail = () => addMails(1).then(() => until(() => started.length === 1));
 
   it.each([
     ['awaited', resultOf],
@@ -142,6 +213,44 @@ describe('during the shutdown hooks', () => {
       for (let poll = 0; poll < 10; poll += 1) await (await queue().getJob('1')).getState().then(counts);
       await sleep(MOMENT_MS);
       expect(started).toEqual([]);
+    }));
+
+  it('hooks that log the backlog start no job', async () => {
+    const log = async () => {
+      await addMails(1);
+      await Promise.all([counts(), queue().count(), queue().getWaitingCount(), queue().getWaiting()]);
+      await sleep(MOMENT_MS);
+    };
+    await start([processor('mail')], { onModuleDestroy: () => log().then(log), beforeApplicationShutdown: log });
+    await close();
+    expect(started).toEqual([]);
+  });
+
+  it('a hook that polls until no job is active starts no job', async () => {
+    const released = new Gate();
+    const onModuleDestroy = async () => {
+      await addMails(5).then(probe);
+      released.open();
+      await until(async () => (await queue().getActiveCount()) === 0);
+    };
+    await start([processor('mail', () => released.opened, { concurrency: 2 })], { onModuleDestroy }, NO_GRACE);
+    await startMail().then(close);
+    expect(started).toHaveLength(1);
+  });
+
+  it('a wait is rejected if the other process has paused its worker too', () =>
+    whileClosing([processor('mail')], async () => {
+      const other = new Worker('pdf', fail, { connection: mmmqConnection({ dir: './data' }) });
+      try {
+        await until(async () => (await queue('pdf').getWorkersCount()) === 1);
+        await other.pause();
+        let outcome: unknown;
+        void resultOf(await queue('pdf').add('pdf', {})).catch((error) => (outcome = String(error)));
+        await until(() => outcome !== undefined);
+        expect(outcome).toEqual(SHUTTING_DOWN);
+      } finally {
+        await other.close();
+      }
     }));
 
   it('an awaited job that fails goes back to its queue, and its wait is rejected', () =>

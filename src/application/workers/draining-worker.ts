@@ -51,6 +51,10 @@ export class DrainingWorker {
     return [...this.managed.active].some((job) => this.#late.has(job));
   }
 
+  get hasEarlierJob(): boolean {
+    return [...this.managed.active].some((job) => !this.#late.has(job));
+  }
+
   /** Pauses or resumes the worker. */
   followDemand(): void {
     const { managed } = this;
@@ -68,7 +72,7 @@ export class DrainingWorker {
     if (this.managed.isLeftToApplication) return true;
     this.#late.add(job);
     this.#busyAtMs = monotonicMs();
-    if (this.stage === 'drain' || this.#queuePoll !== undefined) return true;
+    if (this.stage === 'drain' || this.#queuePolls.length > 0) return true;
     if (this.#isAwaited(job) && !this.#ended.has(job.id)) return true;
     this.#beforePutBack();
     return false;
@@ -92,8 +96,8 @@ export class DrainingWorker {
     return this.demand.on(this.managed.queue);
   }
 
-  get #queuePoll(): Demand | undefined {
-    return this.#demands.find(({ id }) => id === undefined);
+  get #queuePolls(): Demand[] {
+    return this.#demands.filter(({ id }) => id === undefined);
   }
 
   #isAwaited(job: Job): boolean {
@@ -104,8 +108,8 @@ export class DrainingWorker {
   /** A hook that still waits for an empty queue has closed nothing yet, and would wait forever for a failing job. */
   async #isPolledAgain(): Promise<boolean> {
     const failedAtMs = monotonicMs();
-    for (let poll = this.#queuePoll; poll !== undefined; poll = this.#queuePoll) {
-      if (poll.atMs > failedAtMs) return true;
+    while (this.#queuePolls.length > 0) {
+      if (this.#queuePolls.some(({ atMs }) => atMs > failedAtMs)) return true;
       await pause(CHECK_EVERY_MS);
     }
     return false;

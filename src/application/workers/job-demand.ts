@@ -1,7 +1,7 @@
 import { monotonicMs } from '../../common/async/index.js';
 import type { DemandListener, JobWait } from './connection-types.js';
 
-/** Fewer reads are more likely a log line or a check than a loop. */
+/** A loop repeats one call. Fewer reads, or different ones, are more likely a log line or a check. */
 const READS_OF_A_POLL = 3;
 /** A poll has ended after twice its interval, but no sooner than this. */
 const MIN_POLL_LIFE_MS = 1_000;
@@ -20,6 +20,8 @@ export interface Demand {
 
 export type Wait = Demand & JobWait;
 
+type ReadFilter = (queue: string, id: string | undefined) => boolean;
+
 interface Poll extends Demand {
   reads: number;
   readAtMs: number;
@@ -30,7 +32,7 @@ interface Poll extends Demand {
 export class JobDemand implements DemandListener {
   readonly waits: Set<Wait> = new Set();
   readonly #polls = new Map<string, Poll>();
-  #isInHook: (() => boolean) | undefined;
+  #mayBePoll: ReadFilter | undefined;
 
   onWait(given: JobWait): () => void {
     const wait = { ...given, atMs: monotonicMs() };
@@ -38,11 +40,11 @@ export class JobDemand implements DemandListener {
     return () => this.waits.delete(wait);
   }
 
-  onRead(queue: string, id: string | undefined, isLoop: boolean = false): void {
-    if (this.#isInHook === undefined || !(isLoop || this.#isInHook())) return;
+  onRead(queue: string, id: string | undefined, call: string, isLoop: boolean = false): void {
+    if (this.#mayBePoll === undefined || !(isLoop || this.#mayBePoll(queue, id))) return;
     if (this.#polls.size >= MAX_POLLS) this.#polls.clear();
     const nowMs = monotonicMs();
-    const key = `${queue}:${id ?? ''}`;
+    const key = `${queue}:${id ?? ''}:${call}`;
     const poll = this.#polls.get(key) ?? { queue, id, atMs: nowMs, reads: 0, readAtMs: nowMs, endsAtMs: 0 };
     this.#polls.set(key, poll);
     poll.reads += 1;
@@ -52,13 +54,17 @@ export class JobDemand implements DemandListener {
     if (id === undefined) poll.atMs = nowMs;
   }
 
-  /** @param isInHook whether a lifecycle hook makes the read. A dashboard polls too, but waits for nothing. */
-  watchPolls(isInHook: () => boolean): void {
-    this.#isInHook = isInHook;
+  /** @param mayBePoll whether the reader may be waiting. A dashboard polls too, but waits for nothing. */
+  watchPolls(mayBePoll: ReadFilter): void {
+    this.#mayBePoll = mayBePoll;
   }
 
   ignorePolls(): void {
-    this.#isInHook = undefined;
+    this.#mayBePoll = undefined;
+    this.forgetPolls();
+  }
+
+  forgetPolls(): void {
     this.#polls.clear();
   }
 

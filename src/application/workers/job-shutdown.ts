@@ -51,6 +51,11 @@ export class JobShutdown {
     for (const { managed } of this.#workers) if (!managed.isLeftToApplication) managed.setPaused(true);
   }
 
+  /** Whether a job of this queue has been running here since before the shutdown. */
+  hasEarlierJob(queue: string): boolean {
+    return this.#workers.some((worker) => worker.managed.queue === queue && worker.hasEarlierJob);
+  }
+
   get #workers(): DrainingWorker[] {
     return this.#all.filter(({ managed }) => this.open.has(managed));
   }

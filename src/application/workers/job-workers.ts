@@ -13,7 +13,8 @@ export class JobWorkers implements Part {
   readonly demand: JobDemand = new JobDemand();
   readonly #workers = new Set<ManagedWorker>();
   readonly #others = new Set<QueueBase>();
-  readonly #inShutdownHook = new AsyncLocalStorage<true>();
+  /** A timer that a hook has started keeps this context after the hooks of that kind have ended. */
+  readonly #hooks = new AsyncLocalStorage<{ areRunning: boolean }>();
   readonly #startup: JobStartup | undefined;
   #shutdown: JobShutdown | undefined;
   #advisesOnFailure: boolean;
@@ -26,6 +27,9 @@ export class JobWorkers implements Part {
     const startAfterHooks = settings.jobs?.startAfterHooks;
     this.#startup = startAfterHooks === true ? new JobStartup(this.demand, logger) : undefined;
     this.#advisesOnFailure = startAfterHooks === undefined;
+    // A job that runs this early has a hook waiting for it.
+    if (this.#startup !== undefined)
+      this.demand.watchPolls(() => this.#isInHook || [...this.#workers].some(({ active }) => active.size > 0));
   }
 
   readonly onClient = ({ owner, session, managed }: Client): void => {
@@ -47,25 +51,35 @@ export class JobWorkers implements Part {
   start(): void {
     this.#advisesOnFailure = false;
     this.#startup?.startAll();
+    this.#hooks.disable();
   }
 
   async stop(): Promise<void> {
     const { jobs, local } = this.settings;
     this.#startup?.end();
     if (jobs?.drainBeforeHooks === false) return;
-    this.demand.watchPolls(() => this.#inShutdownHook.getStore() === true);
-    this.#shutdown = new JobShutdown(this.#workers, this.demand, local.broker.shutdownGraceMs, this.logger);
-    await this.#shutdown.drain();
+    const shutdown = new JobShutdown(this.#workers, this.demand, local.broker.shutdownGraceMs, this.logger);
+    this.#shutdown = shutdown;
+    // A loop on the counts may wait only for the active jobs. It would never end if we started more.
+    this.demand.watchPolls((queue, id) => this.#isInHook && (id !== undefined || !shutdown.hasEarlierJob(queue)));
+    await shutdown.drain();
   }
 
-  aroundHooks(callHooks: () => Promise<void>): Promise<void> {
-    return this.#shutdown === undefined ? callHooks() : this.#inShutdownHook.run(true, callHooks);
+  async aroundHooks(callHooks: () => Promise<void>): Promise<void> {
+    if (this.#shutdown === undefined && this.#startup?.isOver !== false) return callHooks();
+    const hooks = { areRunning: true };
+    try {
+      await this.#hooks.run(hooks, callHooks);
+    } finally {
+      hooks.areRunning = false;
+      this.demand.forgetPolls();
+    }
   }
 
   async close(): Promise<void> {
     this.#shutdown?.end();
     this.#shutdown = undefined;
-    this.#inShutdownHook.disable();
+    this.#hooks.disable();
     this.demand.ignorePolls();
     // Otherwise the application's own shutdown has closed them.
     if (!this.lifecycle.hasFailed) return;
@@ -73,5 +87,9 @@ export class JobWorkers implements Part {
     const open = [...this.#workers].filter(({ worker }) => worker.closing === undefined);
     await Promise.allSettled(open.map(({ worker }) => worker.close(true)));
     await Promise.allSettled(Array.from(this.#others, (client) => client.close()));
+  }
+
+  get #isInHook(): boolean {
+    return this.#hooks.getStore()?.areRunning === true;
   }
 }
