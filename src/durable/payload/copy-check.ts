@@ -11,6 +11,8 @@ export interface TrialCopy {
 
 /** Limits the memory for a class that is used as a dictionary. */
 const MAX_SHAPES = 100;
+/** The JSON of an object or an array, also from a `toJSON` that calls `JSON.stringify` itself. */
+const STRUCTURE = /^"?[[{]/;
 
 /**
  * Decides during one emit whether an instance of a known class with `toJSON` works as a copy of its fields. It checks
@@ -44,7 +46,7 @@ export class CopyCheck {
     const json = jsonOf(instance);
     // Internal objects without their classes can give the right JSON, and wrong results from the other methods. That is
     // so for a single value, such as Luxon's DateTime with its zone, and for the `$__` of a Mongoose document.
-    const isSingleValue = json !== undefined && !/^[[{]/.test(json);
+    const isSingleValue = json !== undefined && !STRUCTURE.test(json);
     if (lossyFields.some((field) => isSingleValue || field.startsWith('$'))) return false;
     return json === jsonOf(readPayload(stored, this.classes)[0]);
   }
