@@ -1,4 +1,5 @@
 import { IncomingMessage } from 'node:http';
+import { createRequire } from 'node:module';
 import { Socket } from 'node:net';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from '@jest/globals';
@@ -60,6 +61,41 @@ describe.each(Object.entries(LIBRARIES))('a value of %s', (_name, { sample, read
   }, 60_000);
 });
 
+describe.each(['mongoose-7', 'mongoose'])('a document of %s', (name) => {
+  const UUID = '09190f70-3d30-11e5-8814-0f4df9a59c41';
+
+  function orderWith(values: object, toJSON = {}) {
+    const library = new (createRequire(import.meta.url)(name).Mongoose)({ autoCreate: false, autoIndex: false });
+    const Buyer = library.model('Buyer', new library.Schema({}));
+    const fields = { buyer: { type: 'ObjectId', ref: 'Buyer' }, items: [{ file: 'Buffer' }], tokens: ['UUID'] };
+    const Order = library.model('Order', new library.Schema(fields, { toJSON }));
+    return new Order({ buyer: new Buyer(), ...values });
+  }
+
+  it('keeps the ids of the documents in it, but not in its JSON', () => {
+    const order = orderWith({ items: [{}] });
+    const { arrived } = send(order);
+
+    expect([arrived.buyer.id, arrived.items[0].id]).toEqual([order.buyer.id, order.items[0].id]);
+    expect(JSON.stringify(arrived)).toBe(JSON.stringify(order));
+  });
+
+  it('keeps its buffers and UUIDs', () => {
+    const { arrived } = send(orderWith({ items: [{ file: 'text' }], tokens: [UUID] }));
+
+    expect([String(arrived.items[0].file), arrived.tokens]).toEqual(['text', [UUID]]);
+  });
+
+  it('gets nothing of an item that its JSON hides', () => {
+    const transform = (_document, json) => ({ ...json, items: json.items?.slice(1) });
+    const order = orderWith({ items: [{ file: HASH }, { file: 'text' }] }, { transform });
+    const [item] = send(order).arrived.items;
+
+    expect(item.id).not.toBe(order.items[0].id);
+    expect(String(Buffer.from(item.file))).toBe('text');
+  });
+});
+
 describe('an instance with toJSON', () => {
   it('keeps its id, but not in its JSON', () => {
     const { json, arrived } = send(new User(1));
@@ -94,6 +130,52 @@ describe('an instance with toJSON', () => {
     texts.set(note, 'text');
 
     expect(send([note, new Money(5n)], build([Note, Money])).arrived).toEqual(['text', '5']);
+  });
+
+  it('keeps a known class whose toJSON returns the JSON text of an unknown one', () => {
+    class Account {
+      email = 'a';
+    }
+    class Opened {
+      account = new Account();
+
+      toJSON(): string {
+        return JSON.stringify({ data: this.account });
+      }
+    }
+
+    expect(send(new Opened(), build([Opened])).arrived.account).toEqual({ email: 'a' });
+  });
+
+  it('is warned of with a remedy that works for a class of the application', () => {
+    class AccountId {
+      toString(): string {
+        return 'a';
+      }
+    }
+    class Closed {
+      account = new AccountId();
+
+      toJSON(): object {
+        return { data: this.account.toString() };
+      }
+    }
+
+    expect([[], [Closed], [Closed, AccountId]].map((types) => send(new Closed(), build(types)).warnings[0])).toEqual([
+      expect.stringContaining('list it in the option classes'),
+      expect.stringContaining('list the classes of its fields in the option classes'),
+      undefined,
+    ]);
+  });
+
+  it('may be an array', () => {
+    class Users extends Array {
+      toJSON(): unknown[] {
+        return this.map(({ id }) => id);
+      }
+    }
+
+    expect(send(Users.of({ id: 7, hash: HASH })).json).toBe('[[7]]');
   });
 
   it('may be a plain object, or return itself', () => {

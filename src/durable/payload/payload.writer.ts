@@ -4,11 +4,12 @@ import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { isAggregate, PUBLISH_METHODS } from './aggregates.js';
 import type { PayloadCodec } from './codec.js';
 import { CopyCheck, type TrialCopy } from './copy-check.js';
+import { DocumentJson } from './document-json.js';
 import { CODEC_PREFIX, ERROR_FIELDS, type Fields, KEPT_IDS, storedKey, VALUE_TYPES } from './format.js';
 import { jsonWarnings } from './json-warnings.js';
 import { holdsStream, isLive } from './live-objects.js';
 import type { PayloadClasses } from './payload-classes.js';
-import { builtInTypeOf, hasToJson, isError } from './reflection.js';
+import { builtInTypeOf, classNameOf, hasToJson, isError } from './reflection.js';
 import { synchronous } from './synchronous.js';
 
 export interface PayloadRules {
@@ -50,6 +51,7 @@ class PayloadWriter {
   /** The object that has each of the keys. */
   private readonly parents: object[] = [];
   private readonly positions = new Map<object, number>();
+  private readonly documents = new DocumentJson();
   /** The instances whose encoded values are being written. They do not exist while those are read. */
   private readonly encoding: object[] = [];
   /** The fields of the arguments below which an instance has lost its class. */
@@ -82,7 +84,7 @@ class PayloadWriter {
     if (this.keys.push(key) > MAX_DEPTH) throw new Unstorable(`is nested more than ${MAX_DEPTH} levels deep`);
     this.parents.push(parent);
     this.count(MIN_VALUE_BYTES + (typeof key === 'string' ? key.length : 0));
-    const written = this.value((parent as Fields)[key]);
+    const written = this.value(this.documents.member(parent, key));
     this.parents.pop();
     this.keys.pop();
     return written;
@@ -137,7 +139,10 @@ class PayloadWriter {
     const codec = this.rules.classes.codecOf(value);
     if (codec !== undefined) return this.encoded(value, codec);
     const type = builtInTypeOf(value);
-    return this.needsToJson(value, type) ? this.json(value) : this.content(value, type);
+    if (this.needsToJson(value, type)) return this.json(value);
+    const written = this.content(value, type);
+    const document = this.documents.documentOf(value);
+    return document === undefined ? written : this.withIds(written as Fields, value, document);
   }
 
   private encoded(value: object, codec: PayloadCodec): Fields {
@@ -159,7 +164,7 @@ class PayloadWriter {
   private needsToJson(value: object, type: string): boolean {
     const { classes } = this.rules;
     if (!classes.useToJson || !hasToJson(value)) return false;
-    if (type === 'Object') return true;
+    if (type === 'Object' || type === 'Array') return true;
     // An error stays one. The JSON of an `AxiosError` has the credentials of its request.
     if (type !== 'other' || isError(value)) return false;
     return classes.treatmentOf(value).storedName === undefined || !this.check.passes(value, () => this.trial(value));
@@ -175,11 +180,16 @@ class PayloadWriter {
     if (holdsStream(value)) throw new Unstorable(LIVE);
     const json = synchronous((value as { toJSON(key: string): unknown }).toJSON(String(this.keys.at(-1))));
     if (json === value) return this.content(value, builtInTypeOf(value));
-    for (const warning of jsonWarnings(value, json)) this.warn(warning);
+    const isKnown = classNameOf(value) !== undefined && this.rules.classes.treatmentOf(value).storedName !== undefined;
+    for (const warning of jsonWarnings(value, json, isKnown)) this.warn(warning);
     if (typeof json !== 'object' || json === null) return this.value(json);
+    this.documents.add(json, value);
     const type = builtInTypeOf(json);
     const written = this.content(json, type, value) as Fields;
-    if (type !== 'Object' && type !== 'other') return written;
+    return type === 'Object' || type === 'other' ? this.withIds(written, json, value) : written;
+  }
+
+  private withIds(written: Fields, json: object, value: object): Fields {
     for (const [stored, key] of KEPT_IDS)
       if ((json as Fields)[key] === undefined && (value as Fields)[key] !== undefined) {
         delete written[key];
