@@ -8,10 +8,15 @@ type Method = (this: unknown, ...args: unknown[]) => unknown;
 /** Marks our wrappers. It is registered, because both builds may be loaded. */
 const IS_WRAPPER: unique symbol = Symbol.for('mmmq.tracking-method');
 
+export function isTracked(target: object, name: string): boolean {
+  const method: unknown = Reflect.get(target, name);
+  return typeof method === 'function' && IS_WRAPPER in method;
+}
+
 /** Wraps a method of this one object, unless it is wrapped already. */
 function wrapMethod(target: object, name: string, wrap: (original: Method) => Method): void {
   const original: unknown = Reflect.get(target, name);
-  if (typeof original !== 'function' || IS_WRAPPER in original) return;
+  if (typeof original !== 'function' || isTracked(target, name)) return;
   const value = Object.assign(wrap(original as Method), { [IS_WRAPPER]: true });
   Object.defineProperty(target, name, { value, configurable: true, writable: true });
 }
@@ -30,21 +35,39 @@ export function trackResults(target: object, name: string, track: (result: objec
   );
 }
 
+/** Where a method takes its callback. */
+export interface CallbackPosition {
+  read(args: unknown[]): unknown;
+  replace(args: unknown[], callback: Method): unknown[];
+}
+
+const isFunction = (value: unknown): value is Method => typeof value === 'function';
+
+const FIRST_FUNCTION: CallbackPosition = {
+  read: (args) => args.find(isFunction),
+  replace: (args, callback) => args.with(args.findIndex(isFunction), callback),
+};
+
 /**
  * Tracks each call of a method that runs a callback in a transaction.
  * @param adapt gets the callback's argument, and the object on which the method is called
  */
-export function trackCallbacks(target: object, name: string, adapt: (handle: never) => StagingTransaction): void {
+export function trackCallbacks(
+  target: object,
+  name: string,
+  adapt: (handle: never) => StagingTransaction,
+  position: CallbackPosition = FIRST_FUNCTION,
+): void {
   wrapMethod(
     target,
     name,
     (original) =>
       function (...args) {
-        const work = args.find((arg): arg is Method => typeof arg === 'function');
-        if (work === undefined) return original.apply(this, args);
+        const work = position.read(args);
+        if (!isFunction(work)) return original.apply(this, args);
         return follow(adapt((this ?? target) as never), (run) => {
           const trackedWork: Method = (handle, ...rest) => run(() => work(handle, ...rest), adapt(handle as never));
-          return original.apply(this, args.with(args.indexOf(work), trackedWork));
+          return original.apply(this, position.replace(args, trackedWork));
         });
       },
   );

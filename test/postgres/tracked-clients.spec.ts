@@ -225,6 +225,33 @@ describe('a tracked client', () => {
     await expectStored('inner', 'without a callback', 'before', 'after');
   });
 
+  it("follows Prisma's own transaction if the application overrides $transaction", async () => {
+    const { place, expectStored } = await start();
+    const around = async (open: Open, work: Parameters<Open>[0], label: string) => {
+      await open(async (tx) => {
+        await place(`first, ${label}`);
+        await work(tx);
+        void place(`last, ${label}`);
+      });
+      await place(`after, ${label}`);
+    };
+    const subclass = newPrisma(
+      (PrismaClient) =>
+        class extends PrismaClient {
+          $transaction(work) {
+            return around((inner) => super.$transaction(inner), work, 'subclass');
+          }
+        },
+    );
+    const base = trackTransactions(newPrisma());
+    const extension = base.$extends({ client: { $transaction: (work) => around(ofPrisma(base), work, 'extension') } });
+    for (const client of [subclass, extension]) {
+      await trackTransactions(client).$transaction(async () => undefined);
+      await declined(ofPrisma(client), () => undefined);
+    }
+    await expectStored(...['first', 'last', 'after'].flatMap((when) => [`${when}, subclass`, `${when}, extension`]));
+  });
+
   it('keeps Propagation.NotSupported if currentTransaction shows it', async () => {
     const host = hostOf(await newSource());
     const currentTransaction = () => (host.isTransactionActive() ? typeOrmTransaction(host.tx) : undefined);

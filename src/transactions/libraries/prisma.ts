@@ -1,5 +1,5 @@
 import { CALL_OUTLIVED, wrongHandle } from '../no-transaction.js';
-import { trackCallbacks, trackResults } from '../tracked-client.js';
+import { type CallbackPosition, isTracked, trackCallbacks, trackResults } from '../tracked-client.js';
 import type { OutboxTransaction } from '../transaction.port.js';
 import { failing, fieldOf, startNow } from './handles.js';
 import { hasMethod } from './recognition.js';
@@ -96,9 +96,22 @@ export function isPrismaClient(value: unknown): boolean {
   return hasMethod(value, '$transaction') || hasMethod(fieldOf(value, 'raw'), 'sql');
 }
 
+/**
+ * The private method that `$transaction` calls. Applications override `$transaction` to retry, to reuse a transaction
+ * or to emit after the commit, so only this one shows where a transaction begins and ends.
+ */
+const OPEN_TRANSACTION = '_transactionWithCallback';
+const CALLBACK_FIELD: CallbackPosition = {
+  read: ([request]) => fieldOf(request, 'callback'),
+  replace: ([request, ...rest], callback) => [{ ...(request as object), callback }, ...rest],
+};
+
 export function trackPrisma(client: object): void {
   if (!hasMethod(client, '$transaction')) return trackPrisma8(client);
-  // The `tx` inherits this method, so nested transactions are tracked too.
+  // Only the first client has `$on`. Its extensions and each `tx` inherit its methods, so they are tracked too.
+  if (hasMethod(client, '$on')) trackCallbacks(client, OPEN_TRANSACTION, prismaTransaction, CALLBACK_FIELD);
+  if (isTracked(client, OPEN_TRANSACTION)) return;
+  // An extension may pass the call on to its base, which is not ours to change.
   trackCallbacks(client, '$transaction', prismaTransaction);
   // An extended client inherits from the first client, and not from the one that it extends.
   trackResults(client, '$extends', trackPrisma);
