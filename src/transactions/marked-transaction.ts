@@ -4,6 +4,7 @@ import { type KnownServer, OtherServerError, THIS_SERVER } from '../common/postg
 import { CALL_OUTLIVED, markFailure, missingTransaction } from './no-transaction.js';
 import { type FinishedWrites, scopeContext } from './transaction-scope.js';
 import type { AppendValue, OutboxTransaction } from './transaction.port.js';
+import { withoutTransaction } from './without-transaction.js';
 
 /** No adapter returns this many rows by accident, so the count shows whether it passes results on. */
 const MARK_ROWS = 3;
@@ -132,7 +133,7 @@ export class MarkedTransaction {
     const depthOf = (): number => this.#transaction.nestingDepth?.() ?? 0;
     const depth = depthOf();
     try {
-      const result = await this.#transaction.query(SET_MARK, this.#mark);
+      const result = await sendOwn(this.#transaction, SET_MARK, this.#mark);
       this.#isOvertaken = depthOf() > depth;
       return result;
     } catch (error) {
@@ -162,7 +163,7 @@ export class MarkedTransaction {
     const isMarked = `(SELECT CASE WHEN ${HAS_MARK} ${isOnServer}
       THEN ${this.#keepsMark ? 'true' : useMark}
       ELSE ${otherwise} END FROM ${callAt(values.length + 1, serverColumn + nextColumn)})`;
-    return rowCountOf(await this.#transaction.query(statementOf(isMarked), all));
+    return rowCountOf(await sendOwn(this.#transaction, statementOf(isMarked), all));
   }
 
   #noteWrite(): void {
@@ -174,7 +175,7 @@ export class MarkedTransaction {
   }
 
   async #assertMarked(): Promise<void> {
-    const result = await this.#transaction.query(`SELECT 1 AS n FROM ${callAt(1)} WHERE ${HAS_MARK}`, this.#mark);
+    const result = await sendOwn(this.#transaction, `SELECT 1 AS n FROM ${callAt(1)} WHERE ${HAS_MARK}`, this.#mark);
     if (rowCountOf(result) === 0) throw new Error(CALL_OUTLIVED);
   }
 }
@@ -195,7 +196,7 @@ class RemovedMarks implements FinishedWrites {
   async isAnyUndone(transaction: OutboxTransaction): Promise<boolean> {
     if (transaction.isOpen?.() === false) return false;
     try {
-      await transaction.query(FAIL_IF_UNDONE, [this.#ids.join(' '), this.#idsWithReceipt.join(' ')]);
+      await sendOwn(transaction, FAIL_IF_UNDONE, [this.#ids.join(' '), this.#idsWithReceipt.join(' ')]);
       return false;
     } catch (error) {
       const { sqlState } = serverErrorOf(error);
@@ -206,6 +207,15 @@ class RemovedMarks implements FinishedWrites {
       throw error;
     }
   }
+}
+
+/**
+ * A query hook of the application, such as an audit extension of Prisma, may emit for each statement. If its call for
+ * one of ours joined, it would wait for that statement, or cause the next one without end.
+ */
+function sendOwn(transaction: OutboxTransaction, text: string, values: readonly AppendValue[]): Promise<unknown> {
+  const send = (): Promise<unknown> => transaction.query(text, values);
+  return scopeContext() === undefined ? send() : withoutTransaction(send);
 }
 
 /** Prisma returns a count, TypeORM the rows, and the others an object with the rows. */

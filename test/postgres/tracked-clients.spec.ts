@@ -252,6 +252,22 @@ describe('a tracked client', () => {
     await expectStored(...['first', 'last', 'after'].flatMap((when) => [`${when}, subclass`, `${when}, extension`]));
   });
 
+  it('stores directly what a query hook emits about a statement of mmmq', async () => {
+    const { place, expectStored } = await start();
+    const audited: string[] = [];
+    const $allOperations = async ({ operation, args, query }) => {
+      const result = await query(args);
+      audited.push(operation);
+      await place(operation);
+      return result;
+    };
+    const prisma = trackTransactions(newPrisma()).$extends({ query: { $allOperations } });
+    await declined(ofPrisma(prisma), (tx) => tx.$queryRawUnsafe('SELECT 1'));
+    expect(audited.shift()).toBe('$queryRawUnsafe');
+    await prisma.$transaction((tx) => tx.$queryRawUnsafe('SELECT 1'));
+    await expectStored(...audited);
+  });
+
   it('keeps Propagation.NotSupported if currentTransaction shows it', async () => {
     const host = hostOf(await newSource());
     const currentTransaction = () => (host.isTransactionActive() ? typeOrmTransaction(host.tx) : undefined);
