@@ -129,3 +129,19 @@ describe('a durable handler without MmmqModule', () => {
     expect(write.mock.calls).toEqual([[expect.stringMatching(/handlers of Mailer never run.*MmmqModule/)]]);
   });
 });
+
+describe('a payload that loses its class', () => {
+  it('gets a warning that a test shows', async () => {
+    class Letter {
+      to = 'ada';
+    }
+    handle = () => undefined;
+    const imports = [EventEmitterModule.forRoot(), MmmqModule.forRoot({ defaults: '0.7' })];
+    app = await withMemoryStorage(Test.createTestingModule({ imports, providers: [Mailer] })).compile();
+    await app.init();
+    const write = jest.spyOn(process.stdout, 'write').mockReturnValue(true);
+    await app.get(EventEmitter2).emitAsync('mail', new Letter());
+
+    expect(write.mock.calls).toEqual([[expect.stringContaining('add Letter to the option classes')]]);
+  });
+});

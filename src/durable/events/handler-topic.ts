@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { Logger } from '@nestjs/common';
 import { NodeReports } from '../../broker/dispatcher/index.js';
 import { rejecting } from '../../common/async/index.js';
+import { loggerThatTestsShow } from '../../common/lifecycle/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { type MessageContext, Reject, RetryLater } from '../../consumer/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
@@ -127,7 +128,8 @@ export class HandlerTopic {
   warn(warning: string, subject: () => string): void {
     if (this.warned.has(warning) || this.warned.size >= MAX_WARNINGS) return;
     this.warned.add(warning);
-    this.logger.warn(`${this.handler.label}: ${subject()} ${warning}. This warning is logged once`);
+    const logger = new SafeLogger(loggerThatTestsShow('MmmqModule'));
+    logger.warn(`${this.handler.label}: ${subject()} ${warning}. This warning is logged once`);
   }
 
   private produce(event: string, args: readonly unknown[], { key }: EventDeclaration): Promise<unknown> {
