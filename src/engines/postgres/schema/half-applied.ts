@@ -19,7 +19,8 @@ export function lacksColumn(table: string, column: string): (schema: string) => 
 export function hasFunctionOf(earlierSql: string, name: string): (schema: string) => string {
   const [, body] = earlierSql.slice(earlierSql.indexOf(`FUNCTION ${name}(`)).split('$f$');
   return (schema) =>
-    `EXISTS (SELECT FROM pg_proc WHERE pronamespace = ${oidOf(schema)} AND proname = '${name}' AND prosrc = $f$${body}$f$)`;
+    `EXISTS (SELECT FROM pg_proc WHERE pronamespace = ${oidOf(schema)} AND proname = '${name}'
+      AND prosrc = $f$${body}$f$)`;
 }
 
 /**
