@@ -64,7 +64,9 @@ async function main(): Promise<void> {
       benchmarks.flatMap((name) => NEEDED_PEERS[name] ?? PEERS),
     );
     const missing = [...missingServers];
-    if (benchmarks.includes('fleet') && MISSING_BOSS_12 !== undefined) missing.push(MISSING_BOSS_12);
+    const usesBoss12 =
+      benchmarks.includes('fleet') || (benchmarks.includes('handlers') && own.engineCommitMs !== undefined);
+    if (usesBoss12 && MISSING_BOSS_12 !== undefined) missing.push(MISSING_BOSS_12);
     printPeers(subjects, missing);
     for (const name of benchmarks) {
       const benchmark = BENCHMARKS[name]?.(subjects, own);

@@ -16,7 +16,7 @@ export interface PeerOptions {
   readonly fleet: FleetOptions;
 }
 
-const FLEETS = ['fleet', 'event-fleet'];
+const FLEETS = ['fleet', 'event-fleet', 'handlers', 'many-handlers'];
 
 export const PEER_OPTIONS: { readonly [Key in keyof PeerOptions]: OwnOptions<PeerOptions[Key]> } = {
   baseline: {
@@ -34,11 +34,11 @@ export const PEER_OPTIONS: { readonly [Key in keyof PeerOptions]: OwnOptions<Pee
   soakSeconds: integerOption('job-soak', 'soak-seconds', 'duration of job-soak (default: 1800)'),
   outboxSoakSeconds: integerOption('outbox-soak', 'outbox-soak-seconds', 'duration of outbox-soak (default: 1800)'),
   engineCommitMs: integerOption(
-    ['event-fleet', 'postgres-publish', 'postgres-delivery'],
+    ['event-fleet', 'handlers', 'postgres-publish', 'postgres-delivery'],
     'commit-ms',
-    'delay of each commit in event-fleet, postgres-publish and postgres-delivery, in milliseconds',
+    'delay of each commit in event-fleet, handlers, postgres-publish and postgres-delivery, in milliseconds',
   ),
-  fleetRounds: integerOption(FLEETS, 'rounds', 'rounds of each system in fleet and event-fleet (default: 6)'),
+  fleetRounds: integerOption(FLEETS, 'rounds', 'rounds of each system in the fleets and with handlers (default: 6)'),
   fleetWarmUpSeconds: integerOption(FLEETS, 'warm-up-seconds', 'warm-up of each of those systems (default: 60)'),
   fleet: FLEET_OPTIONS,
 };

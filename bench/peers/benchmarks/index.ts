@@ -10,6 +10,7 @@ import { delivery } from './delivery.benchmark.js';
 import { encodings } from './encodings.benchmark.js';
 import { eventFleet } from './event-fleet.benchmark.js';
 import { fleet } from './fleet.benchmark.js';
+import { handlers, manyHandlers } from './handlers.benchmark.js';
 import { jobCommit } from './job-commit.benchmark.js';
 import { jobContention } from './job-contention.benchmark.js';
 import { jobLifecycle } from './job-lifecycle.benchmark.js';
@@ -43,6 +44,8 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[], 
   'job-workers': jobWorkers,
   fleet: (subjects, options) => fleet(subjects, options.fleet),
   'event-fleet': (subjects, options) => eventFleet(subjects, options.engineCommitMs),
+  handlers: (subjects, options) => handlers(subjects, options.engineCommitMs),
+  'many-handlers': manyHandlers,
   'one-caller': oneCaller,
   'default-listener': defaultListener,
   'job-producers': jobProducers,
@@ -76,6 +79,8 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   'job-workers': ['BullMQ', 'PostgreSQL'],
   fleet: ['BullMQ', 'PostgreSQL'],
   'event-fleet': ['BullMQ', 'PostgreSQL'],
+  handlers: ['BullMQ', 'PostgreSQL'],
+  'many-handlers': [],
   'one-caller': ['BullMQ'],
   'default-listener': ['PostgreSQL'],
   'job-producers': ['PostgreSQL'],
