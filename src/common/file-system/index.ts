@@ -33,5 +33,6 @@ export { directoryProblem, realPathOf } from './real-path.js';
 export { removeTree } from './remove-tree.js';
 export { NODES_DIRECTORY_NAME, prepareSocketFolders } from './socket-folder.js';
 export { isStray } from './stray-files.js';
+export { threadPoolSize } from './sync-queue.js';
 export { withFile } from './with-file.js';
 export { LOCK_CHECK_MS } from './writer-mark.js';

@@ -18,6 +18,7 @@ import { FileError } from './file.error.js';
 import { keepDirectoryOwner } from './inherited-owner.js';
 import { InlineCalls } from './inline-calls.js';
 import { InlineWrites } from './inline-writes.js';
+import { SyncQueue } from './sync-queue.js';
 import { whenNotInUse } from './windows-retries.js';
 
 /** The write exceeds a file size limit. */
@@ -55,6 +56,9 @@ const PATH_CHECK_TTL_MS = 100;
 const CLOCK_TICK_MS = 20;
 /** The same for old file systems with one-second timestamps. */
 const COARSE_CLOCK_TICK_MS = 2_000;
+
+/** One for all file systems, like the thread pool. */
+const SYNC_QUEUE = new SyncQueue();
 
 /**
  * The real disk. Uses Node's callback API, because the promise API costs nearly twice as much per call. Calls about an
@@ -130,7 +134,7 @@ export class NodeFileSystem implements FileSystem {
       () => call('open directory', path, (done) => calls.open(path, flags, done)),
     );
     try {
-      await call<void>('sync directory', path, (done) => calls.fsync(fd, done));
+      await callInQueue<void>('sync directory', path, (done) => calls.fsync(fd, done));
     } finally {
       callSync('close directory', path, () => fs.closeSync(fd));
     }
@@ -187,10 +191,11 @@ export class NodeFileSystem implements FileSystem {
 
   /**
    * Lets writes block the main thread when that is faster. A hung disk then blocks the process, so call this only if
-   * the process has no work that is independent of its disk.
+   * the process has no work that is independent of its disk. Its syncs may then also fill the thread pool.
    */
   allowInlineWrites(): void {
     this.inlineWrites.allow();
+    SYNC_QUEUE.removeLimit();
   }
 }
 
@@ -244,8 +249,9 @@ class NodeFile implements File {
   }
 
   write(buffer: Buffer, position: number): Promise<number> {
+    const start = this.writesThrough === undefined ? call : callInQueue;
     const inThreadPool = (): Promise<number> =>
-      call('write', this.path, (done) => calls.write(this.fd, buffer, 0, buffer.length, position, done));
+      start('write', this.path, (done) => calls.write(this.fd, buffer, 0, buffer.length, position, done));
     // A plain write only reaches the page cache. It is the sync that waits for the disk.
     const scheduler = this.writesThrough ?? this.cachedWrites ?? this.inlineCalls;
     const written =
@@ -285,7 +291,7 @@ class NodeFile implements File {
     this.failure = undefined;
     if (failure !== undefined) throw failure;
     if (this.writesThrough === undefined || changeCount !== this.syncedChangeCount) {
-      await call<void>('sync', this.path, (done) => calls.fdatasync(this.fd, done));
+      await callInQueue<void>('sync', this.path, (done) => calls.fdatasync(this.fd, done));
       this.syncedChangeCount = changeCount;
     }
     this.syncedAtMs = this.nowMs();
@@ -379,4 +385,9 @@ function call<T>(
       else resolve(value as T);
     });
   });
+}
+
+/** Like {@link call}, for a call that waits until the disk has stored something. */
+function callInQueue<T>(...args: Parameters<typeof call<T>>): Promise<T> {
+  return SYNC_QUEUE.run(() => call(...args));
 }

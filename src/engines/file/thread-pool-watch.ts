@@ -1,7 +1,7 @@
 import type { LoggerService } from '@nestjs/common';
 import type { Clock } from '../../common/async/index.js';
+import { threadPoolSize } from '../../common/file-system/index.js';
 
-const DEFAULT_THREADS = 4;
 const ADVISED_THREADS = 16;
 /** Enough appends that a burst causes no warning. */
 const APPENDS_PER_SAMPLE = 5_000;
@@ -20,7 +20,7 @@ export class ThreadPoolWatch {
   constructor(
     private readonly logger: Pick<LoggerService, 'warn'>,
     private readonly clock: Pick<Clock, 'monotonicMs'>,
-    private readonly threads: number = Number(process.env['UV_THREADPOOL_SIZE']) || DEFAULT_THREADS,
+    private readonly threads: number = threadPoolSize(),
   ) {}
 
   /** @returns the argument for {@link endAppend} */
