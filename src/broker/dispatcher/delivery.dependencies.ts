@@ -1,5 +1,5 @@
 import type { WaitSignal } from '../../common/async/index.js';
-import type { Claim, ConsumerClient, DeliveryTarget } from '../../core/index.js';
+import type { Claim, ConsumerClient, DeliveryTarget, LogEntry } from '../../core/index.js';
 import type { DispatcherSettings } from '../settings/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
 import type { WorkerRuntime } from './dispatcher.runtime.js';
@@ -34,7 +34,12 @@ export interface WorkerOptions extends Pick<
 
 /** A topic and the right to deliver it. */
 export interface Assignment {
-  readonly topicQueue: Pick<TopicQueue, 'topic' | 'firstOffset' | 'nextOffset' | 'read' | 'checkedFrom' | 'onArrival'>;
+  readonly topicQueue: Pick<
+    TopicQueue,
+    'topic' | 'firstOffset' | 'nextOffset' | 'read' | 'checkedFrom' | 'onArrival'
+  > & {
+    readFresh?(offset: number): Promise<readonly LogEntry[] | undefined>;
+  };
   readonly claim: Claim;
 }
 

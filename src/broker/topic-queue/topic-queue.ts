@@ -10,6 +10,7 @@ import {
 } from '../../core/index.js';
 import { type Message, PublishRefusedError } from '../../message/index.js';
 import { AppendQueue, type GroupCommitListener, type QueuedAppendOutcome, VOIDED } from './append-queue.js';
+import { FreshEntries } from './fresh-entries.js';
 import { IdempotencyMemory } from './idempotency-memory.js';
 import { type FirstCopy, IDEMPOTENCY_LIMITS, type IdempotencyLimits, IdempotencyWindow } from './idempotency-window.js';
 import { BatchDuplicates } from './batch-duplicates.js';
@@ -64,6 +65,7 @@ export class TopicQueue {
   #ownTo: number;
   #state: TopicQueueState = TopicQueueState.OPEN;
   readonly #appendQueue: AppendQueue;
+  readonly #fresh: FreshEntries;
   readonly #window: IdempotencyWindow;
   /** Individual appends in flight, by id. The first of each is looked up or stored, unless a batch enqueued the id. */
   #pending = new Map<string, PendingAppends>();
@@ -83,8 +85,9 @@ export class TopicQueue {
   ) {
     this.#ownFrom = this.#ownTo = log.nextOffset;
     this.#window = new IdempotencyWindow(log, idempotencyMemory, idempotencyLimits, clock);
+    this.#fresh = new FreshEntries(log);
     this.#appendQueue = new AppendQueue(
-      log,
+      this.#fresh,
       clock,
       (offset, message) => this.#stored(offset, message),
       groupMaxBytes,
@@ -361,6 +364,11 @@ export class TopicQueue {
    */
   read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
     return this.log.read(offset, limits);
+  }
+
+  /** @internal see {@link FreshEntries.read} */
+  readFresh(offset: number): Promise<readonly LogEntry[] | undefined> {
+    return this.#fresh.read(offset);
   }
 
   /** The first offset stored at or after the time, or {@link nextOffset} if there is none. */

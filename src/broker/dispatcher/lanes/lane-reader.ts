@@ -53,9 +53,12 @@ export class LaneReader {
     const { maxCount } = this;
     // After a failure, the entries before an unreadable one are still delivered.
     this.maxCount = MIN_ENTRIES;
-    const entries = await this.read(from, maxCount).catch((error: unknown) =>
-      maxCount > MIN_ENTRIES ? this.read(from, MIN_ENTRIES) : Promise.reject(error),
-    );
+    const fresh = await this.topicQueue.readFresh?.(from);
+    const entries: readonly LogEntry[] =
+      fresh ??
+      (await this.read(from, maxCount).catch((error: unknown) =>
+        maxCount > MIN_ENTRIES ? this.read(from, MIN_ENTRIES) : Promise.reject(error),
+      ));
     this.maxCount = Math.min(MAX_ENTRIES, entries.length * 4);
     let bytes = entries.reduce((sum, { payload }) => sum + (payload?.length ?? 0), 0);
     const newest: Read = { from, entries, bytes, messages: [] };
