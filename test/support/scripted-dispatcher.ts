@@ -96,7 +96,8 @@ export class ScriptedDispatcher {
     };
     const retries = (this.retries = new RetryJournal(engine, compactBytes));
     void retries.start();
-    const runtime = { clock, random: () => 0, retries, gatherMs, isolation: new Isolation() };
+    const commitPace = { gatherMs: () => gatherMs ?? 0 };
+    const runtime = { clock, random: () => 0, retries, commitPace, isolation: new Isolation() };
     this.run = this.dispatcher.attach({ topicQueues: topicQueues as never, ...runtime });
     engine.onTopic((log: TopicLog) => this.run.subscribe(Object.assign(log, { checkedFrom: 0 })));
   }

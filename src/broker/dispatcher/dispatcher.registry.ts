@@ -21,7 +21,7 @@ import { DispatcherGroup } from './dispatcher-group.js';
 import { Dispatcher } from './dispatcher.js';
 import { graceMsOf, logger } from './dispatcher.runtime.js';
 import { OF_LISTENERS, termsOf } from './terms.js';
-import { GATHER_MS } from './lanes/verdict-gathering.js';
+import { CommitPace } from './lanes/commit-pace.js';
 
 /** Maximum dispatchers, and patterns per dispatcher, in the startup log line. */
 const MAX_LISTED = 10;
@@ -89,7 +89,7 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
       topicQueues: this.topicQueues,
       clock: backoffClock ?? clock,
       runningClock: clock,
-      gatherMs: GATHER_MS,
+      commitPace: new CommitPace(),
       // A test that advances the clock needs exact delays.
       random: backoffClock === undefined ? Math.random : () => 0,
       shutdownGraceMs: this.shutdownGraceMs,

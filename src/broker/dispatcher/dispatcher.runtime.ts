@@ -4,6 +4,7 @@ import { SafeLogger } from '../../common/telemetry/index.js';
 import type { QueueCall } from '../../queues/model/index.js';
 import { SETTINGS } from '../settings/index.js';
 import type { TopicQueueService } from '../topic-queue/index.js';
+import type { CommitPace } from './lanes/commit-pace.js';
 import type { RetryJournal } from './retries/retry-journal.js';
 import type { PositionStore } from './webhook-digests.js';
 
@@ -21,7 +22,7 @@ export interface WorkerRuntime {
   /** @internal during a shutdown, resolves when the listeners of this application have stopped */
   readonly drained?: (() => Promise<unknown> | undefined) | undefined;
   /** @internal how long lanes may gather verdicts for one commit; without it they do not wait */
-  readonly gatherMs?: number | undefined;
+  readonly commitPace?: Pick<CommitPace, 'gatherMs'> | undefined;
   /** @internal without it, attempts are counted only in memory */
   readonly retries?: RetryJournal | undefined;
 }

@@ -3,9 +3,6 @@ import { isHalted } from '../directives.js';
 import type { DeliveryDependencies } from '../delivery.dependencies.js';
 import type { Lane, LaneTable } from './lane-table.js';
 
-/** The least time between two commits of a topic's lanes, for as long as no message waits for them. */
-export const GATHER_MS = 20;
-
 /**
  * Holds a topic's next commit back, so that more verdicts share its sync. A verdict keeps its permit and its key until
  * it is durable, so the wait ends as soon as a message needs either.
@@ -62,7 +59,8 @@ export class VerdictGathering {
   onCommit(): void {
     this.#lanes = [];
     this.#isUrgent = false;
-    this.#dueAtMs = monotonicMs() + (this.deps.runtime.gatherMs ?? 0);
+    const nowMs = monotonicMs();
+    this.#dueAtMs = nowMs + (this.deps.runtime.commitPace?.gatherMs(this, nowMs) ?? 0);
   }
 
   get #isNeededNow(): boolean {
