@@ -8,8 +8,13 @@ interface Account {
   wanted: number;
 }
 
+interface TopicAccount extends Account {
+  /** Oldest first, each with the function that ends its wait. */
+  waiting?: Map<Slot, () => void>;
+}
+
 interface NameAccount extends Account {
-  readonly topics: Map<string, Account>;
+  readonly topics: Map<string, TopicAccount>;
 }
 
 /** The right to run one call, or the wait for it. */
@@ -17,7 +22,9 @@ export interface Slot {
   readonly name: string;
   readonly topic: string;
   readonly ofName: NameAccount;
-  readonly ofTopic: Account;
+  readonly ofTopic: TopicAccount;
+  /** Rises with each request. */
+  readonly serial: number;
   /** Undefined if the slot was free. It also resolves if the wait is cancelled. */
   granted: Promise<void> | undefined;
 }
@@ -29,7 +36,9 @@ export interface Slot {
  */
 export class CallSlots {
   private readonly names = new Map<string, NameAccount>();
-  private readonly waiting = new Map<Slot, () => void>();
+  /** The oldest waiter of each dispatcher and topic. No other can be next. */
+  private readonly firstWaiters = new Set<Slot>();
+  private requests = 0;
   private free: number;
   private busyNames = 0;
   private listenerNames = 0;
@@ -43,6 +52,10 @@ export class CallSlots {
     private readonly spare = Math.floor(limit / 16),
   ) {
     this.free = limit;
+  }
+
+  get hasWaiters(): boolean {
+    return this.firstWaiters.size > 0;
   }
 
   /** @param names the option `name` of each listener, which shows who may need a slot later */
@@ -60,9 +73,9 @@ export class CallSlots {
     if (ofTopic === undefined) ofName.topics.set(topic, (ofTopic = { held: 0, wanted: 0 }));
     ofName.wanted += 1;
     ofTopic.wanted += 1;
-    const slot: Slot = { name, topic, ofName, ofTopic, granted: undefined };
+    const slot: Slot = { name, topic, ofName, ofTopic, serial: this.requests++, granted: undefined };
     if (this.mayTake(slot)) this.count(slot, 1);
-    else slot.granted = new Promise((resolve) => this.waiting.set(slot, resolve));
+    else slot.granted = new Promise((resolve) => this.beginWait(slot, resolve));
     return slot;
   }
 
@@ -78,17 +91,29 @@ export class CallSlots {
     }
   }
 
+  private beginWait(slot: Slot, end: () => void): void {
+    const waiting = (slot.ofTopic.waiting ??= new Map()).set(slot, end);
+    if (waiting.size === 1) this.firstWaiters.add(slot);
+  }
+
   private endWait(slot: Slot): boolean {
-    this.waiting.get(slot)?.();
-    return this.waiting.delete(slot);
+    const { waiting } = slot.ofTopic;
+    waiting?.get(slot)?.();
+    if (waiting?.delete(slot) !== true) return false;
+    const [first] = waiting.keys();
+    this.firstWaiters.delete(slot);
+    if (first !== undefined) this.firstWaiters.add(first);
+    return true;
   }
 
   /** The waiter whose dispatcher, and then topic, holds the fewest slots. Among equals, the oldest. */
   private next(): Slot | undefined {
-    if (this.free === 0 || this.waiting.size === 0) return undefined;
+    if (this.free === 0 || !this.hasWaiters) return undefined;
     let best: Slot | undefined;
-    for (const slot of this.waiting.keys()) {
-      const lead = best && (best.ofName.held - slot.ofName.held || best.ofTopic.held - slot.ofTopic.held);
+    for (const slot of this.firstWaiters) {
+      const lead =
+        best &&
+        (best.ofName.held - slot.ofName.held || best.ofTopic.held - slot.ofTopic.held || best.serial - slot.serial);
       if ((lead ?? 1) > 0 && this.mayTake(slot)) best = slot;
     }
     return best;
