@@ -434,3 +434,24 @@ describe('a queued call', () => {
     expect(calls.map(({ tenant }) => tenant)).toEqual(['a', 'b']);
   });
 });
+
+describe('the limit that listeners share', () => {
+  it('is named once, when calls have queued for 30 seconds without a break', async () => {
+    open({ concurrency: 1 });
+    endpoint.useListenerTerms();
+    const warnings = () => jest.mocked(Logger.prototype.warn).mock.calls.filter(([text]) => /queuing/.test(text));
+    const sendTo = (topic: string) => send(dispatcher(local()), topic, { topic });
+    for (const topic of ['a', 'b']) await sendTo(topic);
+    await advance(20_000);
+    await end(0);
+    await sendTo('c');
+    await advance(20_000);
+    await sendTo('d');
+    await end(1);
+    expect(warnings()).toEqual([]);
+
+    await advance(10_000);
+    for (const topic of ['e', 'f']) await sendTo(topic);
+    expect(warnings()).toEqual([[expect.stringMatching(/limit of 1 at a time.*events\.consumer\.concurrency/)]]);
+  });
+});

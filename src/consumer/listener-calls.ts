@@ -8,6 +8,7 @@ import { KeyOrderWatch } from './key-order.watch.js';
 import { LateVerdicts } from './late-verdicts.js';
 import { ListenerCall } from './listener-call.js';
 import type { MessageExecutor } from './message.executor.js';
+import { SharedLimitWatch } from './shared-limit.watch.js';
 import { RETRY_SOON_MS, stackOf, STOPPING, type Verdict, verdictOf } from './verdict.js';
 
 /** How long shutdown waits after aborting the signals. */
@@ -29,6 +30,7 @@ export class ListenerCalls {
   readonly late = new LateVerdicts();
   abandoned = 0;
   private readonly keyOrder = new KeyOrderWatch();
+  private readonly sharedLimit: SharedLimitWatch;
   private readonly unfinished = new Set<ListenerCall>();
   private readonly byPosition = new Map<string, ListenerCall>();
   /** The lanes that a call holds, each with the calls that wait for it. */
@@ -41,6 +43,7 @@ export class ListenerCalls {
     private readonly executor: MessageExecutor,
   ) {
     this.slots = new CallSlots(settings.concurrency);
+    this.sharedLimit = new SharedLimitWatch(settings.concurrency);
   }
 
   get isStopping(): boolean {
@@ -106,8 +109,12 @@ export class ListenerCalls {
     if (queue === undefined && call.isOrdered) this.hold(call, lane as string);
     if (queue !== undefined && (await queue.acquireUpTo(1, { signal: ended })) === 1) call.heldLane = lane;
     if (ended.aborted) return this.release(call);
+    const { hasWaiters } = this.slots;
     call.slot = this.slots.request(delivery.dispatcher, delivery.topic);
-    if (call.slot.granted !== undefined) await call.slot.granted;
+    if (call.slot.granted !== undefined) {
+      this.sharedLimit.onWait(!hasWaiters, call.clock.monotonicMs(), this.log);
+      await call.slot.granted;
+    }
     if (isSliceOver()) await nextCallTurn();
     if (call.verdict !== undefined) return;
 
