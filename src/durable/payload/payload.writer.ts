@@ -245,7 +245,8 @@ class PayloadWriter {
       if (methods.includes(key) && typeof (instance as Fields)[key] === 'function') return false;
       if (!this.rules.classes.wouldExpose(instance, key)) return true;
       this.warn(
-        `arrives without the field ${key}, which class-transformer hides; to keep it, add the class to the option classes`,
+        `arrives without the field ${key}, which class-transformer hides; ` +
+          'to keep it, add the class to the option classes',
       );
       return false;
     });
