@@ -3,7 +3,9 @@ import type { ModulesContainer } from '@nestjs/core';
 import { Layer, Lifecycle } from '../../common/lifecycle/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { errorMessage } from '../../core/index.js';
-import type { PostgresOptions } from '../../engines/postgres/index.js';
+import type { BrokerSettings } from '../settings/index.js';
+
+type PostgresOptions = NonNullable<BrokerSettings['postgres']>;
 
 const logger = new SafeLogger(new Logger('Storage'));
 
