@@ -1,11 +1,12 @@
 import { Logger } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
 import { Layer, Lifecycle } from '../../common/lifecycle/index.js';
+import type { DatabasePassword } from '../../common/postgres/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { errorMessage } from '../../core/index.js';
 import type { BrokerSettings } from '../settings/index.js';
 
-type PostgresOptions = NonNullable<BrokerSettings['postgres']>;
+type PostgresOptions = NonNullable<BrokerSettings['postgres']> & { readonly password?: DatabasePassword | undefined };
 
 const logger = new SafeLogger(new Logger('Storage'));
 
