@@ -10,6 +10,7 @@ import {
   missedTransactionWarning,
   missesTransaction,
   plainCall,
+  runSchema,
 } from '../transactions/index.js';
 
 type Current = () => StagingTransaction | undefined;
@@ -38,6 +39,7 @@ export function producerCaller(
 function joined(transaction: StagingTransaction, publisher: TransactionalPublisher): JoinedTransaction {
   return {
     check: (message) => publisher.checkSerialized(message),
+    runSchema,
     write: (messages) =>
       publisher.writeSerialized(transaction, messages).catch((error: unknown) => Promise.reject(joinFailure(error))),
   };

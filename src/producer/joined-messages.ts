@@ -7,6 +7,8 @@ import type { SpooledReceipt } from './receipt.js';
 export interface JoinedTransaction {
   /** @throws {PublishRefusedError} if the broker would reject the message after the commit */
   check(message: OutgoingMessage): void;
+  /** Runs a topic's schema, so that its own calls do not wait for this one. */
+  runSchema?(validate: () => Promise<void>): Promise<void>;
   /** Ties the write to the transaction that is open now, and then waits for the messages. */
   write(messages: Promise<readonly OutgoingMessage[]>): Promise<void>;
 }
@@ -30,7 +32,7 @@ export class JoinedMessages {
     } catch (error) {
       throw error instanceof PublishRefusedError ? new ProduceRefusedError(topic, id, error, { cause: error }) : error;
     }
-    const valid = validate().then(() => message);
+    const valid = (this.transaction.runSchema?.(validate) ?? validate()).then(() => message);
     this.candidates.push(valid);
     return this.receiptOf(valid);
   }

@@ -34,7 +34,7 @@ export { type SequelizeInstance, type SequelizeTransaction, sequelizeTransaction
 export { type TypeOrmManager, typeOrmTransaction } from './libraries/typeorm.js';
 export { MarkedTransaction, rowCountOf } from './marked-transaction.js';
 export { missingTransaction, wrongHandle } from './no-transaction.js';
-export { type RowWriter, SharedWrites } from './shared-writes.js';
+export { type RowWriter, runSchema, SharedWrites } from './shared-writes.js';
 export { trackTransactions, withTransaction } from './tracked-transactions.js';
 export { scopeContext, TransactionScope } from './transaction-scope.js';
 export type { AppendValue, CurrentTransaction, OutboxTransaction } from './transaction.port.js';

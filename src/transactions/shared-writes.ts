@@ -1,7 +1,7 @@
 import type { KnownServer } from '../common/postgres/known-server.js';
 import { identityOf } from './current-transaction.js';
 import { MarkedTransaction, type StatementOf } from './marked-transaction.js';
-import { scopeContext } from './transaction-scope.js';
+import { inScopeContext, scopeContext } from './transaction-scope.js';
 import type { OutboxTransaction } from './transaction.port.js';
 
 /** Limits the memory of one statement. The rows of a single call are never split. */
@@ -31,7 +31,8 @@ export class SharedWrites {
 
   /** Call it before the call awaits anything. */
   join(transaction: OutboxTransaction): RowWriter {
-    const scope = scopeContext()?.scope;
+    const { scope, isSchema } = scopeContext() ?? {};
+    if (isSchema === true) return new MarkedTransaction(transaction);
     if (scope?.isOpen !== true) return this.markAlone(transaction);
     let batch = this.#batches.get(scope.connection);
     if (batch?.accepts(transaction) !== true) {
@@ -48,6 +49,12 @@ export class SharedWrites {
     batch?.close();
     return new MarkedTransaction(transaction, batch?.isIn(transaction) === true ? batch.written : undefined);
   }
+}
+
+/** Runs a topic's schema, which is the application's code and may await a call of its own. */
+export function runSchema<Result>(validate: () => Result): Result {
+  const context = scopeContext();
+  return context?.scope?.isOpen === true ? inScopeContext({ ...context, isSchema: true }, validate) : validate();
 }
 
 /** The calls that share a mark. */

@@ -27,6 +27,8 @@ export interface ScopeContext {
   scope: TransactionScope | undefined;
   /** Set for code that the library runs around the work, such as TypeORM's `afterTransactionCommit`. */
   readonly isHook?: boolean;
+  /** Set for a topic's schema. A shared write waits for it, so its own calls cannot wait for that write. */
+  readonly isSchema?: boolean;
   /** Set until the transaction opens. If a tracked client opens it, that passes its handle and adds no second scope. */
   shareHandle?: ((handle: StagingTransaction) => void) | undefined;
 }

@@ -18,6 +18,7 @@ import {
   type MmmqOptions,
   Producer,
   trackTransactions,
+  TransactionalPublisher,
   typeOrmTransaction,
   withTransaction,
 } from '../../src/index.js';
@@ -126,7 +127,15 @@ async function start(
     const jobs = (await queue.getJobs()).map(({ name }) => name);
     expect([handled.toSorted(), jobs.toSorted()]).toEqual([labels.toSorted(), labels.toSorted()]);
   };
-  return { emitter, producer: app.get(Producer), queue, warnings, place, expectStored };
+  return {
+    emitter,
+    producer: app.get(Producer),
+    publisher: app.get(TransactionalPublisher),
+    queue,
+    warnings,
+    place,
+    expectStored,
+  };
 }
 
 const FORMS: Record<string, () => Promise<Open>> = {
@@ -395,6 +404,21 @@ describe('calls that wait together', () => {
       await Promise.allSettled([tx.$executeRawUnsafe('ROLLBACK TO own'), before, inside]);
     });
     expect((await queue.getJobs()).map(({ name }) => name)).not.toContain('inside');
+  });
+
+  it('do not hold up a call that their schema awaits', async () => {
+    const { producer, publisher } = await start();
+    const validate = async (value: unknown) => {
+      await Promise.resolve();
+      await producer.produce('checked', `check of ${value}`);
+      return { value };
+    };
+    const topic = defineTopic('audited', { '~standard': { version: 1, vendor: 'test', validate } });
+    await declined(ofTypeOrm(await newSource()), async (manager) => {
+      await producer.produce(topic, 'a');
+      await publisher.publish({ topic, content: 'b' });
+      expect(await stagedIn(manager)).toEqual(['check of a', 'a', 'check of b', 'b']);
+    });
   });
 
   it('split a large insert, and are not overtaken while a schema is slow', async () => {

@@ -28,7 +28,7 @@ import {
   readPublish,
   type TraceContext,
 } from '../../message/index.js';
-import { callWithHandle, callWithoutHandle, currentTransactionOf } from '../../transactions/index.js';
+import { callWithHandle, callWithoutHandle, currentTransactionOf, runSchema } from '../../transactions/index.js';
 import { DelayService } from '../delay/index.js';
 import { BROKER_SETTINGS, type WithSecrets } from '../settings/index.js';
 import { type TopicQueue, TopicQueueService } from '../topic-queue/index.js';
@@ -154,7 +154,8 @@ export class TransactionalPublisher implements OnModuleInit, OnApplicationBootst
       .map((draft) => checkedDraft(draft, defaults, this.settings));
     if (messages.length === 0) return [];
     const staged = messages.map((message) => message.staged);
-    const writing = staging.stage(transaction, () => validateContents(messages, schemaTimeoutMs).then(() => staged));
+    const validate = (): Promise<void> => validateContents(messages, schemaTimeoutMs);
+    const writing = staging.stage(transaction, () => runSchema(validate).then(() => staged));
     await Promise.all(messages.map(({ staged: { topic }, trace }) => inSpan('send', { topic, trace }, writing)));
     for (const message of staged) onWritten?.(message);
     return messages.map(({ id, staged: { topic } }) => ({ topic, id }));
