@@ -95,7 +95,7 @@ export function mmmqSettings(written: MmmqOptions, origin: string): MmmqSettings
   assertShape(written, rules);
   const options = withDefaults(written, rules);
   const { work = true, currentTransaction, onError } = options;
-  if (typeof work !== 'boolean') throw rules.invalid('work', work, 'must be true or false');
+  rules.boolean('work', work);
   if (onError !== undefined && typeof onError !== 'function')
     throw rules.invalid('onError', undefined, 'must be a function (error, failure), or the class of a provider');
   const jobs = options.jobs === true ? {} : options.jobs || undefined;
@@ -143,9 +143,7 @@ export function assertShape(options: MmmqOptions, rules: OptionRules, others: re
   if (typeof jobs === 'boolean') return;
   if (!isObject(jobs as unknown)) throw rules.invalid('jobs', jobs, 'must be true, false or an object of options');
   assertGroup('jobs', jobs, JOBS, rules);
-  for (const name of JOB_SWITCHES)
-    if (jobs[name] !== undefined && typeof jobs[name] !== 'boolean')
-      throw rules.invalid(`jobs.${name}`, jobs[name], 'must be true or false');
+  for (const name of JOB_SWITCHES) rules.boolean(`jobs.${name}`, jobs[name]);
   rules.object('jobs.limits', jobs.limits ?? {}, JOB_LIMITS);
   assertJobDefaults(jobs.defaultJobOptions ?? {}, rules);
 }

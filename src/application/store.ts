@@ -53,7 +53,7 @@ export function defaultStoreWarning(options: MmmqOptions): string | undefined {
 /** @throws {InvalidValueError} if the option `memoryInTests` is invalid */
 export function directoryInTests({ memoryInTests }: MmmqOptions, rules: OptionRules): DirectoryInTests | undefined {
   if (memoryInTests === undefined) return 'warn';
-  if (typeof memoryInTests !== 'boolean') throw rules.invalid('memoryInTests', memoryInTests, 'must be true or false');
+  rules.boolean('memoryInTests', memoryInTests);
   return memoryInTests ? 'replace' : undefined;
 }
 

@@ -264,7 +264,7 @@ function directoryOf(options: DirectoryConnection, rules: OptionRules): Location
   if (problem !== undefined)
     throw rules.invalid('dir', dir, `${problem}; set dir to a directory that this process can write to or create`);
   for (const [option, value] of Object.entries({ serve, warnIfEphemeral, singleProcess, deferIndexSync }))
-    if (typeof value !== 'boolean') throw rules.invalid(option, value, 'must be true or false');
+    rules.boolean(option, value);
   if (singleProcess) guaranteeSingleProcess(dir);
   return {
     dir: realPathOf(dir),

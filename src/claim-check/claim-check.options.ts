@@ -65,7 +65,7 @@ export function claimCheckSettings(options: ClaimCheckOptions): ClaimCheckSettin
   const { store, readOnly = false, retainMs, sweepIntervalMs, contractIds } = options;
   if (STORE_METHODS.some((name) => typeof store?.[name] !== 'function'))
     throw rules.invalid('store', undefined, 'must be an ObjectStore, such as s3Store(client, bucket)');
-  if (typeof readOnly !== 'boolean') throw rules.invalid('readOnly', readOnly, 'must be true or false');
+  rules.boolean('readOnly', readOnly);
   const writing = WRITER_OPTIONS.find((name) => options[name] !== undefined && options[name] !== false);
   if (readOnly && writing !== undefined)
     throw rules.invalid(

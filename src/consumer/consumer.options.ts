@@ -138,8 +138,7 @@ export function consumerSettings(options: ConsumerOptions, origin: string): Cons
     throw rules.invalid('noListener', noListener, 'must be reject, retry or acknowledge');
   if (deduplication !== undefined && typeof (deduplication as Partial<Deduplication> | null)?.once !== 'function')
     throw rules.invalid('deduplication', deduplication, 'must be an object with a method once(id, work)');
-  if (typeof globalEnhancers !== 'boolean')
-    throw rules.invalid('globalEnhancers', globalEnhancers, 'must be true or false');
+  rules.boolean('globalEnhancers', globalEnhancers);
   assertErrorHook(options, rules);
   return {
     ...rules.integers<keyof typeof NUMBERS>('', options, NUMBERS),

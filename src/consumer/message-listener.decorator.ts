@@ -265,15 +265,13 @@ function checked(
   const problem = name === undefined ? undefined : listenerNameProblem(name);
   if (problem !== undefined) throw RULES.invalid('name', name, problem);
   if (dto !== undefined && typeof dto !== 'function') throw RULES.invalid('dto', dto, 'must be a class');
-  if (whitelist !== undefined && typeof whitelist !== 'boolean')
-    throw RULES.invalid('whitelist', whitelist, 'must be true or false');
-  if (raw !== undefined && typeof raw !== 'boolean') throw RULES.invalid('raw', raw, 'must be true or false');
+  RULES.boolean('whitelist', whitelist);
+  RULES.boolean('raw', raw);
   if (raw === true && dto !== undefined)
     throw RULES.invalid('raw', raw, 'cannot be combined with dto, because raw content is not parsed');
   if (whitelist === true && dto === undefined && !isDto(topic?.schema))
     throw RULES.invalid('whitelist', whitelist, topic === undefined ? 'requires dto' : 'requires a topic with a class');
-  if (broadcast !== undefined && typeof broadcast !== 'boolean')
-    throw RULES.invalid('broadcast', broadcast, 'must be true or false');
+  RULES.boolean('broadcast', broadcast);
   if (broadcast === true && name !== undefined)
     throw RULES.invalid('name', name, 'cannot be combined with broadcast, which has no checkpoints or dead letters');
   if (broadcast === true && inbox !== undefined)

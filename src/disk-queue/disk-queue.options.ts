@@ -80,7 +80,7 @@ export function diskQueueSettings(options: DiskQueueOptions): DiskQueueSettings 
   if (typeof dir !== 'string' || dir === '') throw RULES.invalid('dir', dir, 'must be a directory path');
   if (typeof name !== 'string' || !NAME.test(name))
     throw RULES.invalid('name', name, 'must be 1 to 200 ASCII letters, digits or . _ - : #');
-  if (typeof singleProcess !== 'boolean') throw RULES.invalid('singleProcess', singleProcess, 'must be true or false');
+  RULES.boolean('singleProcess', singleProcess);
   const settings = { dir: resolve(dir), name, ...RULES.integers<keyof typeof NUMBERS>('', options, NUMBERS) };
   if (settings.minMessageBytes > settings.maxMessageBytes)
     throw RULES.invalid(

@@ -47,9 +47,7 @@ const SWITCHES = ['longRetries', 'useToJson', 'followCronJobs', 'warnWithoutCont
 export function durableOptions({ handlers = {}, codecs = [] }: DurableOptions, rules: OptionRules): DurableOptions {
   rules.object('handlers', handlers, [...SWITCHES, 'cron']);
   if (handlers.cron !== undefined) assertCronOptions(handlers.cron, rules);
-  for (const name of SWITCHES)
-    if (handlers[name] !== undefined && typeof handlers[name] !== 'boolean')
-      throw rules.invalid(`handlers.${name}`, handlers[name], 'must be true or false');
+  for (const name of SWITCHES) rules.boolean(`handlers.${name}`, handlers[name]);
   assertCodecs(codecs, rules);
   return { handlers, codecs };
 }

@@ -55,8 +55,7 @@ export function inboxSettings(options: InboxOptions): InboxSettings {
   const { transactions, schema = DEFAULT_SCHEMA, joinCalls, metrics } = options;
   if (typeof (transactions as Partial<InboxTransactions> | undefined)?.run !== 'function')
     throw rules.invalid('transactions', undefined, 'must come from an adapter, such as pgTransactions(pool)');
-  if (joinCalls !== undefined && typeof joinCalls !== 'boolean')
-    throw rules.invalid('joinCalls', joinCalls, 'must be true or false');
+  rules.boolean('joinCalls', joinCalls);
   if (metrics !== undefined && typeof metrics?.registry?.registerMetric !== 'function')
     throw rules.invalid('metrics', undefined, 'must be { registry }, with a Registry of prom-client');
   return {

@@ -159,8 +159,8 @@ export function localSettings(options: LocalOptions, origin: string): LocalSetti
   const concurrency = hasOwnLimit ? (consumer.concurrency ?? MAX_SHARED_CONCURRENCY) : consumer.concurrency;
   const caller = (options as WithCaller)[CALLER];
   const { listen = true, shared = false, ...ofBroker } = broker;
-  if (typeof listen !== 'boolean') throw rules.invalid('listen', listen, 'must be true or false');
-  if (typeof shared !== 'boolean') throw rules.invalid('shared', shared, 'must be true or false');
+  rules.boolean('listen', listen);
+  rules.boolean('shared', shared);
   const settings = brokerSettings(ofBroker, origin);
   const { shutdownGraceMs } = settings;
   const lockWait = { ...LOCK_WAIT, byDefault: Math.min(shutdownGraceMs + LOCK_WAIT_MARGIN_MS, LOCK_WAIT.max) };

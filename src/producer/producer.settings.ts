@@ -233,8 +233,7 @@ function spoolOf(spool: SpoolOptions): SpoolSettings {
   if (typeof dir !== 'string' || dir === '') throw RULES.invalid('spool.dir', dir, 'must be the path of a directory');
   if (typeof name !== 'string' || !SPOOL_NAME.test(name))
     throw RULES.invalid('spool.name', name, 'must be 1 to 200 characters of A-Z a-z 0-9 . _ - : #');
-  if (singleProcess !== undefined && typeof singleProcess !== 'boolean')
-    throw RULES.invalid('spool.singleProcess', singleProcess, 'must be true or false');
+  RULES.boolean('spool.singleProcess', singleProcess);
   const maxMessages = RULES.integer('spool.maxMessages', spool.maxMessages, SPOOL_MESSAGES);
   return { dir, name, singleProcess, fileSystem, maxMessages };
 }

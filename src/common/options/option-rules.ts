@@ -43,6 +43,11 @@ export class OptionRules {
     }
   }
 
+  /** @throws {InvalidValueError} if there is a value, and it is not a boolean */
+  boolean(option: string, value: boolean | undefined): void {
+    if (value !== undefined && typeof value !== 'boolean') throw this.invalid(option, value, 'must be true or false');
+  }
+
   /** @throws {InvalidValueError} if the value is not an integer in range */
   integer(option: string, value: number | undefined, { min, max, byDefault }: IntegerRule): number {
     const integer = value ?? byDefault;

@@ -39,7 +39,7 @@ export function assertCronOptions(
     const { expression = '', timeZone = '', disabled = false, overdueAfterMs } = options;
     for (const [option, value] of Object.entries({ expression, timeZone }))
       if (typeof value !== 'string') throw rules.invalid(`${group}.${option}`, value, 'must be a string');
-    if (typeof disabled !== 'boolean') throw rules.invalid(`${group}.disabled`, disabled, 'must be true or false');
+    rules.boolean(`${group}.disabled`, disabled);
     rules.integer(`${group}.overdueAfterMs`, overdueAfterMs, OVERDUE_AFTER);
   }
 }

@@ -59,7 +59,7 @@ function checked(options: DurableCronOptions): DurableCronOptions {
     if (option in options) throw RULES.invalid(option, undefined, `does not apply, because ${reason}; remove it`);
   RULES.object('', options, OPTIONS);
   const { timeZone, utcOffset, disabled = false, waitForCompletion = true } = options;
-  if (typeof disabled !== 'boolean') throw RULES.invalid('disabled', disabled, 'must be true or false');
+  RULES.boolean('disabled', disabled);
   if (waitForCompletion !== true)
     throw RULES.invalid('waitForCompletion', waitForCompletion, 'can only be true, because runs never overlap');
   if (timeZone !== undefined && utcOffset !== undefined)

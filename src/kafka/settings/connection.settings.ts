@@ -66,8 +66,7 @@ export function connectionSettings(
 ): ConnectionSettings {
   const { clusterId, securityProfile, clientId = 'mmmq', allowPlaintext = false, acceptedClientVersion } = options;
   oneOf('securityProfile', securityProfile, Object.values(SecurityProfile));
-  if (typeof allowPlaintext !== 'boolean')
-    throw rules.invalid('allowPlaintext', allowPlaintext, 'must be true or false');
+  rules.boolean('allowPlaintext', allowPlaintext);
   if (acceptedClientVersion !== undefined && !VERSION.test(acceptedClientVersion))
     throw rules.invalid('acceptedClientVersion', acceptedClientVersion, 'must be an exact version, such as 1.35.0');
   const bootstrapServers = bootstrapServersOf(options.bootstrapServers);

@@ -77,7 +77,7 @@ function destinationOf(option: string, destination: KafkaDestination): DeclaredD
       topic,
       'must be 1 to 249 characters from A-Z, a-z, 0-9, ".", "_" and "-", without placeholders or a leading "__"',
     );
-  if (typeof required !== 'boolean') throw rules.invalid(`${option}.required`, required, 'must be true or false');
+  rules.boolean(`${option}.required`, required);
   checkRequired(`${option}.maximumEnvelopeBytes`, maximumEnvelopeBytes, DocumentLimit.ENVELOPE_BYTES);
   checkRequired(`${option}.partitions`, partitions, 100_000);
   const numbers = rules.integers(option, destination, DESTINATION_RULES);
