@@ -1,4 +1,4 @@
-import { isObject, OptionRules } from '../common/options/index.js';
+import { isObject, optionNames, OptionRules } from '../common/options/index.js';
 import { consumerSettings } from '../consumer/index.js';
 import { CALLER } from '../core/index.js';
 import { type DurableOptions, durableOptions } from '../durable/index.js';
@@ -28,39 +28,72 @@ export interface MmmqSettings {
 /** Injection token for {@link MmmqSettings}. */
 export const MMMQ_SETTINGS = Symbol('mmmq.settings');
 
-export const OPTION_NAMES: readonly string[] = [
-  'store',
-  'events',
-  'jobs',
-  'console',
-  'work',
-  'currentTransaction',
-  'context',
-  'onError',
-  'defaults',
-  'memoryInTests',
-  'handlers',
-  'codecs',
-];
+export const OPTION_NAMES: readonly string[] = optionNames<MmmqOptions>({
+  store: true,
+  events: true,
+  jobs: true,
+  console: true,
+  work: true,
+  currentTransaction: true,
+  context: true,
+  onError: true,
+  defaults: true,
+  memoryInTests: true,
+  handlers: true,
+  codecs: true,
+});
 const JOB_SWITCHES = ['startAfterHooks', 'drainBeforeHooks'] as const;
-const JOBS = [
-  'defaultJobOptions',
-  'removeOnComplete',
-  'removeOnFail',
-  'limits',
-  'prefix',
-  'telemetry',
-  ...JOB_SWITCHES,
-];
+const JOBS = optionNames<JobsOptions>({
+  defaultJobOptions: true,
+  removeOnComplete: true,
+  removeOnFail: true,
+  limits: true,
+  prefix: true,
+  telemetry: true,
+  startAfterHooks: true,
+  drainBeforeHooks: true,
+});
 /** Options that are often put next to `defaultJobOptions`. */
 const JOB_DEFAULTS = ['attempts', 'backoff', 'priority', 'keepLogs'];
 const NUMERIC_JOB_DEFAULTS = ['attempts', 'delay', 'priority', 'keepLogs', 'stackTraceLimit', 'sizeLimit', 'timestamp'];
 const OTHER_JOB_DEFAULTS = ['backoff', 'lifo', 'removeOnComplete', 'removeOnFail', 'group'];
 const NOT_NEGATIVE = { min: 0, max: Number.MAX_SAFE_INTEGER, byDefault: 0 };
-const JOB_LIMITS = ['maxDataBytes', 'maxJobs', 'maxQueues', 'maxBulkJobs', 'maxBulkBytes', 'maxFlowDepth'];
-const CONSOLE = ['auth', 'guards', 'devSignIn', 'path', 'decorators', 'imports', 'admin', 'metrics'];
-const EVENTS = `delivery listeners consumer producer retention schedules shutdownGraceMs segment message batch pending
-  topics delay secrets path decorators`.split(/\s+/);
+const JOB_LIMITS = optionNames<NonNullable<JobsOptions['limits']>>({
+  maxDataBytes: true,
+  maxJobs: true,
+  maxQueues: true,
+  maxBulkJobs: true,
+  maxBulkBytes: true,
+  maxFlowDepth: true,
+});
+const CONSOLE = optionNames<ConsoleOptions>({
+  auth: true,
+  guards: true,
+  devSignIn: true,
+  path: true,
+  decorators: true,
+  imports: true,
+  admin: true,
+  metrics: true,
+});
+const EVENTS = optionNames<EventsOptions>({
+  delivery: true,
+  listeners: true,
+  consumer: true,
+  producer: true,
+  retention: true,
+  schedules: true,
+  shutdownGraceMs: true,
+  segment: true,
+  message: true,
+  batch: true,
+  pending: true,
+  topics: true,
+  delay: true,
+  secrets: true,
+  path: true,
+  decorators: true,
+});
 
 /** One sync then serves the messages of a tenth of a second, and a power failure repeats no more than those. */
 const CHECKPOINT_SYNC_MS = 100;

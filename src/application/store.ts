@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import type { DirectoryInTests } from '../broker/storage/index.js';
-import { isObject, type OptionRules } from '../common/options/index.js';
+import { isObject, optionNames, type OptionRules } from '../common/options/index.js';
 import { postgresUrlProblem } from '../core/index.js';
 import type { LocalOptions } from '../local/index.js';
 import type { DirectoryStore, MmmqOptions } from './mmmq.options.js';
@@ -8,7 +8,14 @@ import type { DirectoryStore, MmmqOptions } from './mmmq.options.js';
 const DEFAULT_DIRECTORY = './data';
 const FORMS = "a directory such as './data', or a URL such as postgres://user:password@host:5432/database";
 const UNSET = `check that its environment variable is set. It must be ${FORMS}`;
-const DIRECTORY_OPTIONS = ['dir', 'lockWaitMs', 'reserveBytes', 'warnIfEphemeral', 'singleProcess', 'deferIndexSync'];
+const DIRECTORY_OPTIONS = optionNames<Omit<DirectoryStore, 'postgres'>>({
+  dir: true,
+  lockWaitMs: true,
+  reserveBytes: true,
+  warnIfEphemeral: true,
+  singleProcess: true,
+  deferIndexSync: true,
+});
 
 const POSTGRES_URL = /^postgres(ql)?:/;
 /** What an unset variable leaves in a template string, and a variable that nothing has expanded. */

@@ -8,7 +8,7 @@ import {
 } from '../broker/settings/index.js';
 import type { DirectoryInTests } from '../broker/storage/index.js';
 import type { Backoff } from '../common/async/index.js';
-import { isObject, OptionRules, suggestionFor } from '../common/options/index.js';
+import { isObject, optionNames, OptionRules, suggestionFor } from '../common/options/index.js';
 import type { ConsumerOptions, Deduplication, ListenerErrorOptions } from '../consumer/index.js';
 import { CALLER, type CallerOptions, type WithCaller } from '../core/index.js';
 import type { LossyContent } from '../producer/index.js';
@@ -113,25 +113,36 @@ export const LOCAL_SETTINGS = Symbol('mmmq.local.settings');
 const LOCK_WAIT = { min: 0, max: 3_600_000 };
 /** Lets `lockWaitMs` outlast a shutdown: after the grace period, listeners get 1 s and the producer 5 s. */
 const LOCK_WAIT_MARGIN_MS = 10_000;
-const DELIVERY = [
-  'timeoutMs',
-  'maxResends',
-  'maxAttempts',
-  'maxCrashes',
-  'backoff',
-  'batch',
-  'start',
-  'order',
-  'concurrency',
-  'window',
-  'checkpointSyncMs',
-  'rate',
-  'ttlMs',
-  'expired',
-];
+const DELIVERY = optionNames<LocalDeliveryOptions>({
+  timeoutMs: true,
+  maxResends: true,
+  maxAttempts: true,
+  maxCrashes: true,
+  backoff: true,
+  batch: true,
+  start: true,
+  order: true,
+  concurrency: true,
+  window: true,
+  checkpointSyncMs: true,
+  rate: true,
+  ttlMs: true,
+  expired: true,
+});
 const MAX_SHARED_CONCURRENCY = 10_000;
-const CONSUMER = ['concurrency', 'abandonAfterTimeouts', 'deduplication', 'globalEnhancers', 'onListenerError'];
-const PRODUCER = ['timeoutMs', 'deadlineMs', 'pendingMaxBytes', 'lossyContent'];
+const CONSUMER = optionNames<LocalConsumerOptions>({
+  concurrency: true,
+  abandonAfterTimeouts: true,
+  deduplication: true,
+  globalEnhancers: true,
+  onListenerError: true,
+});
+const PRODUCER = optionNames<LocalProducerOptions>({
+  timeoutMs: true,
+  deadlineMs: true,
+  pendingMaxBytes: true,
+  lossyContent: true,
+});
 
 /**
  * @param origin the receiver of the options, for messages: `LocalModule.forRoot`

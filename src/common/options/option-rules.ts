@@ -107,6 +107,11 @@ export class OptionRules {
   }
 }
 
+/** The keys of an options type, for {@link OptionRules.object}. A missing or an unknown key does not compile. */
+export function optionNames<Options>(names: Record<keyof Options, true>): readonly string[] {
+  return Object.keys(names);
+}
+
 /** Null selects the default, like undefined. */
 function hasValue([, value]: Given): boolean {
   return value !== undefined && value !== null;
