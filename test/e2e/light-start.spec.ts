@@ -151,7 +151,7 @@ function expectLoad(urls: readonly string[], { maxFiles, used, unused }: Load): 
 describe('a start of the built package', () => {
   it('loads only the packages, folders and files that LocalModule needs to deliver a message', async () => {
     const ofNest = packagesOf(await scriptsOf(EMPTY_APPLICATION, /started/));
-    const scripts = await scriptsOf(onLocalModule(await firstExample('README.md', 'ts')), /mailing order 7/);
+    const scripts = await scriptsOf(onLocalModule(await firstExample('README.md#install', 'ts')), /mailing order 7/);
 
     const added = packagesOf(scripts).filter((name) => !ofNest.includes(name));
     expect(added.toSorted()).toEqual(PACKAGES.toSorted());
@@ -160,7 +160,7 @@ describe('a start of the built package', () => {
 
   it("loads no further package, and neither jobs nor the admin API, for the README's example", async () => {
     const ofNest = packagesOf(await scriptsOf(EMPTY_APPLICATION, /started/));
-    const scripts = await scriptsOf(await firstExample('README.md', 'ts'), /mailing order 7/);
+    const scripts = await scriptsOf(await firstExample('README.md#install', 'ts'), /mailing order 7/);
 
     const added = packagesOf(scripts).filter((name) => !ofNest.includes(name));
     expect(added.toSorted()).toEqual(PACKAGES.toSorted());

@@ -26,7 +26,7 @@ const COMMITS = ['docs/start/transactions.md#with-typeorm', 'docs/start/transact
 
 /** Programs that keep running, and what each prints when it has done its job. */
 const SERVERS: [string, RegExp][] = [
-  ['README.md', /^mailing order 7$/m],
+  ['README.md#install', /^mailing order 7$/m],
   ['docs/events/one-application.md', /^billing order 7$/m],
   ['docs/start/jobs.md', /^welcomed user 7 in attempt 2$/m],
   ['docs/jobs/from-older-versions.md', /^digest for team$.*^digest for team$/ms],

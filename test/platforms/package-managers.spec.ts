@@ -93,7 +93,7 @@ describe.each([
   it(
     "runs the README's example after the documented command",
     async () => {
-      const cwd = await application.empty({ 'main.ts': /```ts\n(.*?)```/s.exec(README)[1] });
+      const cwd = await application.empty({ 'main.ts': /```ts\n(import .*?)```/s.exec(README)[1] });
       await install(cwd, documented(add.join(' ')));
       await install(cwd, [...add, ...documented('npm install -D').slice(2)]);
       expect(await outputOf(cwd, 'main')).toContain('mailing order 7');
