@@ -14,12 +14,23 @@ const page = new TutorialPage('docs/start/tutorial.md');
 const CLI = 'node_modules/mmmq/dist/cli/main.js';
 const ON_DIRECTORY = "store: './data',";
 const ON_POSTGRES = "store: process.env['DATABASE_URL'],";
-/** Leaves an event in the directory that no listener has had. */
-const PUBLISH_ORDER_8 = `
+/** Leaves an event in the directory that its handler has not had. */
+const EMIT_ORDER_8 = `
+  import { BullModule } from '@nestjs/bullmq';
   import { NestFactory } from '@nestjs/core';
-  import { MmmqModule, Producer } from 'mmmq';
-  const app = await NestFactory.createApplicationContext(MmmqModule.forRoot({ work: false }));
-  await app.get(Producer).produce('order.created', { id: 8 });
+  import { EventEmitter2, EventEmitterModule } from '@nestjs/event-emitter';
+  import { MmmqModule } from 'mmmq';
+  import { OrderEventsListener } from './dist/order-events.listener.js';
+  const app = await NestFactory.createApplicationContext({
+    module: class Script {},
+    imports: [
+      EventEmitterModule.forRoot(),
+      MmmqModule.forRoot({ work: false, jobs: true }),
+      BullModule.registerQueue({ name: 'mail' }),
+    ],
+    providers: [OrderEventsListener],
+  });
+  await app.get(EventEmitter2).emitAsync('order.created', { id: 8 });
   await app.close();`;
 
 const newDirectory = temporaryDirectories();
@@ -94,7 +105,9 @@ it("the tutorial's commands need no POSIX shell, and name this version's tarball
 
 it("the tutorial's shop imports only from mmmq, BullMQ and Nest", () => {
   const packages = [...page.text.matchAll(/^import .* from '([^.].*)';$/gm)].map(([, name]) => name);
-  expect(new Set(packages)).toEqual(new Set(['mmmq', 'bullmq', '@nestjs/bullmq', '@nestjs/common']));
+  expect(new Set(packages)).toEqual(
+    new Set(['mmmq', 'bullmq', '@nestjs/bullmq', '@nestjs/common', '@nestjs/event-emitter']),
+  );
 });
 
 it('the tutorial leads from "nest new" to an event and a job in the console', async () => {
@@ -117,7 +130,7 @@ it('the tutorial leads from "nest new" to an event and a job in the console', as
   expect(await listed.json()).toMatchObject({ items: [{ name: 'mail', counts: { completed: 1 } }] });
 
   const second = await startShop(shop);
-  expect(await second.shown('topics/order.created/messages/0')).toContain('order.created');
+  expect(await second.shown('topics/handler.orders/messages/0')).toContain('order.created');
   expect(await second.job(7)).toMatch(/^(?=.*"state":"completed")(?=.*the mail server is busy)(?=.*sent)/s);
   await second.place(8);
   await second.untilSent(8);
@@ -132,7 +145,7 @@ it('the shop moves to PostgreSQL with the command that it prints, where a rollba
   await onDirectory.place(7);
   await onDirectory.untilSent(7);
   await onDirectory.program.end();
-  await run(shop, process.execPath, '--input-type=module', '-e', PUBLISH_ORDER_8);
+  await run(shop, process.execPath, '--input-type=module', '-e', EMIT_ORDER_8);
 
   const server = await PostgresServer.start();
   try {
@@ -142,6 +155,7 @@ it('the shop moves to PostgreSQL with the command that it prints, where a rollba
     expect(await refused.ended()).toEqual({ code: 1, signal: null });
     const [, command = ''] = /"npx mmmq (migrate [^"]+)"/.exec(refused.errors) ?? [];
     expect({ command, errors: refused.errors }).toMatchObject({ command: expect.stringContaining('--database') });
+    expect(refused.errors).toContain('still has topics such as handler.orders');
     // A shell reads the printed words, as the user's would.
     const migration = start(join(shop, CLI), { cwd: shop, env, under: ['sh', '-c', `exec "$0" "$1" ${command}`] });
     expect({ ...(await migration.ended()), errors: migration.errors }).toMatchObject({ code: 0 });
@@ -157,9 +171,9 @@ it('the shop moves to PostgreSQL with the command that it prints, where a rollba
     expect((await fetch(`${url}/orders/13`, { method: 'POST' })).status).toBe(402);
     await place(9);
     await untilSent(9);
-    // A topic is delivered in order, so order 13 would have come first.
     expect(program.output.match(/^order \d+/gm)).toEqual(['order 9']);
-    expect(JSON.parse(JSON.parse(await shown('topics/order.created/messages/2')).message).content).toEqual({ id: 9 });
+    // Order 13 would have taken this offset.
+    expect(JSON.parse(await shown('topics/handler.orders/messages/2')).message).toContain('{"id":9}');
     await program.end();
   } finally {
     await server.stop();
