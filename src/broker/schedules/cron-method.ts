@@ -7,6 +7,8 @@ import { isLive, isOfNode, type RunRecords, type StoredRun } from './run-records
 import { overdueAdvice, runningText } from './schedule-status.js';
 import type { Due, Schedule } from './schedule.js';
 
+/** 24 days, because a timer cannot wait for 25. */
+export const LONGEST_RUN_MS: number = 24 * 86_400_000;
 /** No event tells that a node has gone, or that the store is back. */
 const LOOK_EVERY_MS = 250;
 /** By default a run is overdue at its schedule's next time, but within these limits. */

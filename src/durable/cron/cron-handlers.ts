@@ -1,4 +1,4 @@
-import { partsOfId, SchedulesService } from '../../broker/schedules/index.js';
+import { LONGEST_RUN_MS, partsOfId, SchedulesService } from '../../broker/schedules/index.js';
 import type { ScheduleSettings } from '../../broker/settings/index.js';
 import { Layer, Lifecycle } from '../../common/lifecycle/index.js';
 import { Reject } from '../../consumer/index.js';
@@ -7,7 +7,7 @@ import { LOCAL_SETTINGS, type LocalDeliveryOptions, type LocalSettings } from '.
 import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
 import { type CronHandler, enabledSchedulesOf, logger } from './cron-schedules.js';
-import { type CronMethodOptions, LONGEST_RUN_MS } from './cron.options.js';
+import type { CronMethodOptions } from './cron.options.js';
 import { areCronJobsOff } from './nest-schedule.js';
 
 /** Runs follow each other, and have the limits of `@Cron`, whatever `events.delivery` says for other listeners. */

@@ -1,3 +1,4 @@
+import { LONGEST_RUN_MS } from '../../broker/schedules/index.js';
 import { type IntegerRule, isObject, type OptionRules } from '../../common/options/index.js';
 
 /** What the module's options say about one `@DurableCron` method. Each value that is set replaces the decorator's. */
@@ -15,11 +16,6 @@ export interface CronMethodOptions {
   readonly overdueAfterMs?: number | undefined;
 }
 
-/**
- * 24 days, because a timer cannot wait for 25.
- * @internal
- */
-export const LONGEST_RUN_MS: number = 24 * 86_400_000;
 const OVERDUE_AFTER: IntegerRule = { min: 1, max: LONGEST_RUN_MS, byDefault: LONGEST_RUN_MS };
 
 /**
