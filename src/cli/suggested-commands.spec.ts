@@ -105,7 +105,7 @@ function suggestionsInSource(): [file: string, text: string][] {
         .replaceAll(/^\s*(?:\/\/|\/?\*).*$/gm, '')
         .replaceAll(/['`] \+\n\s*['`]/g, '')
         .replaceAll(/<code>(.*?)<\/code>/g, '"$1"')
-        .replaceAll(/"', \[(.*?)\]\)/g, (_, names: string) => `${' a'.repeat(names.split(',').length)}"`)
+        .replaceAll(/"', \[(.*?)\]\)/g, (_, names: string) => `${' 1'.repeat(names.split(',').length)}"`)
         .replaceAll(MENTIONS, '');
       const texts = source.match(/"(?:npx )?mmmq [^"\n]+"|[Rr]un (?:npx )?mmmq .*/g) ?? [];
       return texts.map((text): [string, string] => [file, text]);

@@ -590,6 +590,7 @@ describe('mmmq schedules', () => {
     const published = await ok('schedules run report --idempotency-key k');
     expect(published).toMatch(/^Published cron:report:\S+ to report\.due at offset 0\./);
     expect(await json('schedules run report --idempotency-key k')).toMatchObject({ offset: 0, isRepeat: true });
+    expect(await run('schedules abandon report --yes')).toEqual(failure(2, 'no cron method is running'));
     expect(await run('schedules delete report')).toEqual(failure(2, 'Add --yes'));
     await ok('schedules delete report --yes');
     expect(await run('schedules delete report --yes')).toEqual(failure(5, 'no schedule named report'));

@@ -79,8 +79,6 @@ function commandFor(item: FoundItem, suggest: Suggest): string {
     return item.id.startsWith('-') ? suggest(`"${list}"`) : suggest(`"${list} --id"`, [item.id]);
   }
   if (item.kind === 'message') return suggest('"mmmq messages"', [item.topic, String(item.offset)]);
-  return suggest('"mmmq dead-letters show"', [
-    ...item.outcomes.map(({ dispatcher }) => dispatcher),
-    String(item.offset),
-  ]);
+  const dispatcher = item.outcomes[0]?.dispatcher ?? '<name>';
+  return suggest('"mmmq dead-letters show"', [dispatcher, String(item.offset)]);
 }
