@@ -8,6 +8,7 @@ import {
 } from '../../../core/index.js';
 import type { DispatcherDefinition } from '../../settings/index.js';
 import type { Move, Directives } from '../directives.js';
+import { type DropRecord, dropRecordAfter, type DropSettings } from './drop-record.js';
 import { matcherOf } from './pattern-matcher.js';
 import { NOTHING_SKIPPED, skippedAfterMove, type SkippedRanges, unknownUntilNow } from './skipped-ranges.js';
 import type { StoredSecrets } from './stored-secrets.js';
@@ -60,7 +61,7 @@ type Offsets = ReadonlyMap<string, number>;
  * | `dispatcher/<name>` | The definition of a run-time dispatcher, and its {@link StoredSecrets}. |
  * | `declared/<name>` | The {@link Declaration} of any other dispatcher. |
  * | `webhook-ids/<name>` | The messages that keep an id without a digest. `WebhookDigests` writes it. |
- * | `drops/<name>` | It has had a filter or `expired: drop`. Only the outcome of a message depends on it. |
+ * | `drops/<name>` | Its {@link DropRecord}, if it has had a filter or `expired: drop`. Only outcomes depend on it. |
  * | `pause/<name>` | It is paused. |
  * | `move/<name>` | The id of its latest move, and {@link SkippedRanges}. It stays, so `start` applies once. |
  * | `move-part/<name>/<id>/<n>` | The move's offsets. They are written before the id, and deleted once committed. |
@@ -186,12 +187,15 @@ export class DispatcherRecords {
     await this.store.put(key, { id: this.moveIdOf(name), skipped: unknownUntilNow() }, options);
   }
 
-  mayDrop(name: string): boolean {
-    return this.store.get(`drops/${name}`) !== undefined;
+  dropsOf(name: string): DropRecord | undefined {
+    return this.store.get(`drops/${name}`)?.value as DropRecord | undefined;
   }
 
-  async noteDrops(name: string): Promise<void> {
-    if (!this.mayDrop(name)) await this.store.put(`drops/${name}`, true, { isOptional: true });
+  /** @param replaced the earlier definition of a run-time dispatcher, which is not noted when it is created */
+  async noteDrops(settings: DropSettings, replaced?: DropSettings): Promise<void> {
+    const stored = this.dropsOf(settings.name);
+    const record = dropRecordAfter(replaced === undefined ? stored : dropRecordAfter(stored, replaced), settings);
+    if (record !== stored) await this.store.put(`drops/${settings.name}`, record, { isOptional: true });
   }
 
   isPaused(name: string): boolean {
@@ -257,6 +261,8 @@ export class DispatcherRecords {
         ifVersion,
       },
     );
+    // The change has taken effect, and no delivery depends on this record.
+    await this.noteDrops(definition, previous?.definition).catch(() => undefined);
   }
 
   /** The definition goes first, so that a crash cannot resume the dispatcher. */

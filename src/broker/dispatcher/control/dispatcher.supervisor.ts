@@ -212,9 +212,8 @@ export class DispatcherSupervisor {
 
   /** Never throws, because no delivery depends on these records. */
   private async recordForOutcomes(declared: readonly Dispatcher[], names: readonly string[]): Promise<void> {
-    const dropping = declared.filter(({ definedAs }) => definedAs.filter !== undefined || definedAs.expired === 'drop');
     await Promise.allSettled([
-      ...dropping.map(({ name }) => this.records.noteDrops(name)),
+      ...declared.map(({ definedAs }) => this.records.noteDrops(definedAs)),
       ...names.map((name) => this.records.dateUnrecordedMove(name)),
     ]);
   }

@@ -109,3 +109,34 @@ it('does not guess the progress of keys if an older owner of the directory omits
   node.engine.checkpoints = (topic) => checkpoints(topic);
   expect(await outcomesOf(node, 0, 1)).toEqual(['running', 'unknown']);
 });
+
+it.each([
+  [{ filter: { headers: { tenant: ['a'] } } }, {}],
+  [
+    { ttlMs: 1000, expired: 'drop' as const },
+    { ttlMs: 3_600_000, expired: 'drop' as const },
+  ],
+])('does not call a message handled that %j has dropped, after a deploy with %j', async (before, after) => {
+  const other = await cluster.start(cluster.engines[0], { billing: null });
+  await other.publish();
+  moveClock(2000);
+  const old = await cluster.start(cluster.engines[1], { billing: before });
+  await deliver(old, 0);
+  await old.close();
+  const node = await cluster.start(other.engine.peer(), { billing: after });
+  jest.restoreAllMocks();
+  moveClock(3000);
+  await deliver(node, 1);
+  expect(await outcomesOf(node, 0, 1)).toEqual(['unknown', 'handled']);
+});
+
+it('does not call a filtered message handled after an operator has removed the filter', async () => {
+  const node = await cluster.start(cluster.engines[0], { billing: null });
+  const billing = { host: cluster.consumer.url, patterns: ['order.*'] };
+  await node.call('PUT dispatchers/billing', { ...billing, filter: { headers: { tenant: ['a'] } } });
+  await deliver(node, 1);
+  await node.call('PUT dispatchers/billing', billing);
+  moveClock(1);
+  await deliver(node, 1);
+  expect(await outcomesOf(node, 0, 1)).toEqual(['unknown', 'handled']);
+});

@@ -86,7 +86,9 @@ export class SubscriptionOutcomes {
     if (message.isCorrupt === true) return 'a corrupt entry is passed without a delivery';
     if (isDeadLetterTopic(this.topic)) return 'a failure in a dead-letter topic leaves no dead letter';
     if (dispatcher === undefined) return `${name} has passed it, and was removed since`;
-    if (directory.get(name) === undefined && records.mayDrop(name))
+    const { rules, changedAtMs = -1 } = records.dropsOf(name) ?? {};
+    if ((message.timestamp ?? 0) <= changedAtMs) return 'an earlier filter or time to live may have dropped it';
+    if (directory.get(name) === undefined && rules !== undefined)
       return `${name} filters or drops messages, by settings that only its running application knows`;
     const { filter, expired, ttlMs } = dispatcher.settings;
     if (filter !== undefined && new HeaderFilter(filter).excludesHeaders(message.headers))
