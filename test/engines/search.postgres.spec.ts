@@ -44,7 +44,7 @@ it.each(STORES)('searches a backlog of jobs on %s from its newest to its oldest'
   await node.app.get<Queue>(getQueueToken('mail')).addBulk(jobs);
   expect(await node.find({ text: '"n"', limit: 2 })).toMatchObject({
     items: [{ id: 'j599', state: 'waiting' }, { id: 'j598' }],
-    notSearched: ['the rest of queue mail: the search stops at 2 results'],
+    notSearched: ['older matches: the search stops at 2 results'],
   });
   for (const text of ['"n": 0', 'j0'])
     expect(await node.find({ text })).toMatchObject({ items: [{ id: 'j0' }], searched: 600, notSearched: [] });

@@ -5,7 +5,7 @@ import { counted, type Field, integer, invalid, list, object, oneOf, optional, t
 export const SEARCH_LIMITS = { entries: 2_000_000, bytes: 2 * 1024 ** 3, topics: 2_000, queues: 200 };
 
 const KINDS = ['topic', 'delayed-messages', 'job-id', ...QUEUE_JOB_STATES] as const;
-/** The others are stored by due time or priority, so any of their entries can be the newest. */
+/** The others are stored by due time or priority, so any entry can be the newest, and all must be read. */
 const IN_TIME_ORDER: ReadonlySet<Source['kind']> = new Set(['topic', 'completed', 'failed']);
 const MAX_SOURCES = SEARCH_LIMITS.topics + SEARCH_LIMITS.queues * KINDS.length;
 /** The reads that run concurrently. In a busy process, each waits for several turns of the event loop. */
@@ -13,6 +13,7 @@ const [FIRST_READS, LATER_READS] = [64, 8];
 const MAX_NOTES = 20;
 const MAX_NAMES = 5;
 const MAX_TEXT_LENGTH = 65_536;
+const SAME_TIME = 'any further matches of the same millisecond: only a higher limit or a more exact text finds them';
 
 /** A log or a list of jobs, which a search reads from its end. */
 export interface Source {
@@ -77,6 +78,7 @@ export class SearchPlan {
   /** @throws {OperationError} 400 for an invalid cursor */
   constructor(
     private readonly limit: number,
+    private readonly until: number,
     cursor: string | undefined,
   ) {
     this.state = cursor === undefined ? { sources: [], times: [], notes: [], searched: 0, bytes: 0 } : stateOf(cursor);
@@ -90,13 +92,13 @@ export class SearchPlan {
   /** The sources to read now: first the end of each, and then those with the newest unread entries. */
   get next(): readonly Source[] {
     if (this.isExhausted) return [];
-    const { sources, times } = this.state;
+    const { sources } = this.state;
     const unread = sources.filter(({ position }) => position === undefined);
     // An item can move from the delayed messages to a topic, and between the lists of a queue, so those go in order.
     if (unread[0]?.kind === 'delayed-messages') return [unread[0]];
     if (unread.length > 0) return unread.filter(({ name }, at) => name !== unread[at - 1]?.name).slice(0, FIRST_READS);
     const ordered = this.newestFirst.filter(({ reachedMs = 0 }) => reachedMs > this.floorMs);
-    const others = times.length < this.limit ? sources.filter(({ kind }) => !IN_TIME_ORDER.has(kind)) : [];
+    const others = sources.filter(({ kind }) => !IN_TIME_ORDER.has(kind));
     // Only one of the others, so that a large backlog does not delay the recent messages.
     return [...ordered.slice(0, LATER_READS), ...others.slice(0, 1)];
   }
@@ -127,8 +129,11 @@ export class SearchPlan {
     if (sources.length === 0 && times.length <= this.limit) return { searched, total, notSearched: notes, next: null };
     const cause = this.isExhausted ? 'has read as much as one search may' : `stops at ${counted(this.limit, 'result')}`;
     const what = sources.length === 0 ? 'older matches' : `the rest of ${namesOf(sources)}`;
-    const olderUntil = Math.max(this.floorMs, this.newestFirst[0]?.reachedMs ?? 0) || undefined;
-    return { searched, total, notSearched: [`${what}: the search ${cause}`, ...notes], olderUntil, next: null };
+    const notSearched = [`${what}: the search ${cause}`, ...notes];
+    const reachedMs = Math.max(this.floorMs, this.newestFirst[0]?.reachedMs ?? 0);
+    if (reachedMs < this.until) return { searched, total, notSearched, olderUntil: reachedMs || undefined, next: null };
+    // The same `until` would give the same result for ever.
+    return { searched, total, notSearched: [...notSearched, SAME_TIME], olderUntil: this.until - 1, next: null };
   }
 
   private get newestFirst(): readonly Source[] {

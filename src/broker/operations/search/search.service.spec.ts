@@ -92,3 +92,23 @@ it.each([
 ])('takes %s for an event of %s with the delimiter %s: %s', (text, event, delimiter, expected) => {
   expect(namesEvent(text, { dispatcher: 'a', event, delimiter })).toBe(expected);
 });
+
+it('finds the newest match among the delayed messages, wherever it is stored', async () => {
+  const nodes = await filledNodes();
+  const hold = (content: string) => nodes[0].call('POST messages', { topic: 't0', content, delayMs: 3_600_000 });
+  await hold('needle');
+  for (let count = 0; count < 110; count += 1) await hold('hay');
+  const { items } = await find([nodes[0], nodes[0]], { text: 'needle', limit: 2 });
+  expect(items.map(({ kind }) => kind)).toEqual(['delayed', 'message']);
+});
+
+it('gets past a millisecond that has more matches than the limit, and says so', async () => {
+  const nodes = await filledNodes();
+  const burst = Buffer.from(JSON.stringify({ topic: 't0', content: 'needle', timestamp: START_MS + COUNT }));
+  await (await nodes[0].engine.create('t0')).append([burst, burst, burst]);
+  for (const node of nodes) await node.get('topics');
+  const page = (until?: number) => find(nodes, { text: 'needle', limit: 2, until });
+  const second = await page((await page()).olderUntil);
+  expect((await page(second.olderUntil)).found).toEqual([3900, 3800]);
+  expect(second.notSearched).toContainEqual(expect.stringContaining('any further matches of the same millisecond'));
+});

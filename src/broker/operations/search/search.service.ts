@@ -61,7 +61,7 @@ export class SearchService {
   ): Promise<SearchStep> {
     const { limit = DEFAULT_SEARCH_LIMIT, until = Infinity, cursor } = request;
     const endsAtMs = performance.now() + STEP_MS;
-    const plan = new SearchPlan(limit, cursor);
+    const plan = new SearchPlan(limit, until, cursor);
     if (cursor === undefined) {
       if (topicsProblem === undefined) this.addLogs(plan);
       else plan.note(`the topics: ${topicsProblem}`);

@@ -29,7 +29,8 @@ export function SearchScreen(): VNode {
   const { data } = loaded;
   const olderUntil = data?.olderUntil;
   // More items than the limit can have the same time.
-  const older = linkWith(olderUntil === Number(until) ? { limit: MAX_SEARCH_LIMIT } : { until: olderUntil });
+  const needsHigherLimit = data?.items.at(-1)?.at === Number(until) && Number(limit) !== MAX_SEARCH_LIMIT;
+  const older = linkWith(needsHigherLimit ? { limit: MAX_SEARCH_LIMIT } : { until: olderUntil });
   const actions = (
     <>
       {olderUntil !== undefined && <LinkButton href={older}>Search older</LinkButton>}
