@@ -125,6 +125,11 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     return this.all().flatMap((view) => problemsOf(view, this.clock.now()));
   }
 
+  /** The listeners of the cron methods that have a run in progress. */
+  runningMethods(): readonly string[] {
+    return Array.from(this.runRecords.running(this.clock.now()).values(), ({ dispatcher }) => dispatcher);
+  }
+
   /** Makes the changes of other nodes visible to {@link all} and {@link get}. */
   async refresh(): Promise<void> {
     await this.engine.control.refresh();

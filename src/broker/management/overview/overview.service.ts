@@ -50,8 +50,11 @@ export class OverviewService implements OnApplicationBootstrap {
     this.growth.bytesPerDay(systemClock.monotonicMs(), bytesOf([this.totals(), ...journals]));
   }
 
-  /** @param otherProblems passed in, because the schedules and the job queues depend on this folder */
-  async get(otherProblems: readonly OverviewProblem[] = []): Promise<Overview> {
+  /**
+   * @param otherProblems passed in, because the schedules and the job queues depend on this folder
+   * @param runningMethods the listeners of the cron methods that are running. Their waiting times are no backlog.
+   */
+  async get(otherProblems: readonly OverviewProblem[] = [], runningMethods: readonly string[] = []): Promise<Overview> {
     const [views, storageProblems, freeBytes, nodes, unresponsive, rejections, journals] = await Promise.all([
       this.dispatchers.all(),
       this.topicQueues.problems(),
@@ -83,7 +86,9 @@ export class OverviewService implements OnApplicationBootstrap {
       ...(await this.lostNodeProblems()),
       ...unresponsive.map(unresponsiveProblem),
       ...(await this.absentProblems(views, unresponsive)),
-      ...dispatchers.flatMap((view) => dispatcherProblems(view, maxAgeMs)),
+      ...dispatchers.flatMap((view) =>
+        dispatcherProblems(view, runningMethods.includes(view.name) ? Infinity : maxAgeMs),
+      ),
       ...dispatchers.flatMap(conflictProblems),
       ...this.retention.conflicts.all.map((each): OverviewProblem => ({
         kind: 'conflict',

@@ -37,7 +37,7 @@ export class BrokerController extends AdminController {
       if (topicsProblem === undefined) await schedules.refreshRuns();
       const found =
         topicsProblem === undefined
-          ? await overview.get([...schedules.problems(), ...problems])
+          ? await overview.get([...schedules.problems(), ...problems], schedules.runningMethods())
           : withoutTopics(topicsProblem, problems);
       const completed = found.problems.map(({ message, advice, ...rest }) => {
         return { ...rest, message: endpoint.suggest(message), advice: advice && endpoint.suggest(advice) };
