@@ -186,7 +186,8 @@ export class DirectoryEngine implements Engine {
   }
 
   checkpoints(topic?: string, withState?: boolean): Promise<readonly StoredCheckpoint[]> {
-    return this.#node.call('checkpoints', topic, withState);
+    // The plain call keeps its released frame.
+    return withState === true ? this.#node.call('checkpoints', topic, true) : this.#node.call('checkpoints', topic);
   }
 
   forget(dispatcher: string, topic?: string): Promise<void> {
