@@ -9,6 +9,8 @@ import { untilTrue } from '../support/until.js';
 import { compile, link } from './installed-package.js';
 import { NEST, run, TARBALL, TutorialPage } from './tutorial-page.js';
 
+/** In the tutorial's application, not in this package. */
+const BUILT_LISTENER = 'dist/order-events.listener.js';
 const page = new TutorialPage('docs/start/tutorial.md');
 
 const CLI = 'node_modules/mmmq/dist/cli/main.js';
@@ -20,7 +22,7 @@ const EMIT_ORDER_8 = `
   import { NestFactory } from '@nestjs/core';
   import { EventEmitter2, EventEmitterModule } from '@nestjs/event-emitter';
   import { MmmqModule } from 'mmmq';
-  import { OrderEventsListener } from './dist/order-events.listener.js';
+  import { OrderEventsListener } from './${BUILT_LISTENER}';
   const app = await NestFactory.createApplicationContext({
     module: class Script {},
     imports: [
