@@ -30,8 +30,10 @@ export async function generateCommands() {
     const name = ['mmmq', ...words].join(' ');
     if ((await runCommandLine([...words, '--help'], terminal)) !== 0) throw new Error(`"${name} --help" failed`);
     const sections = [`${words.length > 1 ? '###' : '##'} ${name}\n\n\`\`\`text\n${help.trim()}\n\`\`\`\n`];
-    // A command's line has its description after a gap. Groups of commands have headings of their own.
-    const listed = help.slice(help.search(/^Options:$/m)).matchAll(/^ {2}([a-z][a-z-]*)(?: [[<]\S+)* {2,}\S/gm);
+    // A command's line has any alias, and its description after a gap. Groups of commands have headings of their own.
+    const listed = help
+      .slice(help.search(/^Options:$/m))
+      .matchAll(/^ {2}([a-z][a-z-]*)(?:\|\S+)?(?: [[<]\S+)* {2,}\S/gm);
     for (const [, command] of listed) if (command !== 'help') sections.push(...(await sectionsOf([...words, command])));
     return sections;
   }
