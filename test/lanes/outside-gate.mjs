@@ -1,5 +1,5 @@
 /*
- * The gate runs every spec, except those named here. They cannot run in CI, or do not fit into its 50 minutes. Name
+ * The gate runs every spec, except those named here. They cannot run in CI, or do not fit into its 60 minutes. Name
  * each spec, and never a folder or a pattern, so that a new spec is in the gate. `npm run test:rest` runs these specs.
  */
 
