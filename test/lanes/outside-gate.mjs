@@ -101,7 +101,7 @@ export const OUTSIDE_GATE = {
       reason: 'Sweeps and kills for one feature each. crash/sweep and crash/kill use the same storage.',
       specs: specsIn(
         'crash',
-        `control delay-kill delay-tools delays disk-queue dispatcher-control dispatcher-kill lanes listener-kill
+        `control delay-kill delay-tools delays disk-queue dispatcher-control dispatcher-kill lanes
         lost-positions schedule-kill schedules spool tasks`,
       ),
     },

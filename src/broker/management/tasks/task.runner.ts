@@ -140,8 +140,11 @@ export class TaskRunner {
     if (this.record.kind !== 'discard') {
       await this.delivery.recover();
       const dispatcher = this.runtime.registry.get(this.record.dispatcher);
-      if (dispatcher?.mayBeInProcess === true && !ConcurrentRedrive.suits(this.record, dispatcher))
-        this.delivery.suspects.resume(Math.max(MAX_UNCOMMITTED, dispatcher.batch?.maxMessages ?? 1));
+      if (dispatcher?.mayBeInProcess === true) {
+        const uncommitted = Math.max(MAX_UNCOMMITTED, dispatcher.batch?.maxMessages ?? 1);
+        // The record of a concurrent redrive names its letters in flight, so no others are suspected.
+        this.delivery.suspects.resume(ConcurrentRedrive.suits(this.record, dispatcher) ? 0 : uncommitted);
+      }
     }
     await this.waits.commit(this.progress);
   }
