@@ -163,7 +163,8 @@ describe('the conversion of a log to rows', () => {
       this: Database,
       ...args
     ) {
-      if (args[0][0].text.includes(text)) {
+      // The check of the catalog at startup names the functions too.
+      if (args[0][0].text.includes(text) && !args[0][0].text.includes('pg_proc')) {
         spy.mockRestore();
         await fast.work('take', QUEUE, TAKER);
       }
@@ -197,7 +198,7 @@ describe('the conversion of a log to rows', () => {
     await migrate(log);
     jest.spyOn(Database.prototype, 'transaction').mockImplementation(async function (this: Database, ...args) {
       const rows = await transaction.apply(this, args);
-      if (args[0].at(-1)?.text.includes('job_copy_rows'))
+      if (args[0].at(-1)?.text.includes('SELECT job_copy_rows('))
         await sql(url, `UPDATE ${schema}.job_rows SET body = body || ' '`);
       return rows;
     });
