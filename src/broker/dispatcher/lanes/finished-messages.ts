@@ -52,7 +52,10 @@ async function headsByKey(log: Log, offsets: readonly number[]): Promise<Map<str
   let start = 0;
   for (const offset of offsets) {
     if (offset < log.firstOffset) return undefined;
-    if (offset >= start + entries.length) [start, entries] = [offset, await log.read(offset, READ)];
+    if (offset >= start + entries.length) {
+      entries = await log.read(offset, READ);
+      start = offset;
+    }
     const payload = entries[offset - start]?.payload;
     if (payload === undefined) return undefined;
     const key = readStored(payload)?.key;

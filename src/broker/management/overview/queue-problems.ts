@@ -87,7 +87,8 @@ function backlogProblemOf({ name, counts, oldestWaitingMs }: QueueDiagnosis): Ov
 }
 
 function noWorkerProblemOf({ name, counts, oldestWaitingMs }: QueueDiagnosis): OverviewProblem {
-  const [queue, jobs] = [shownNameOf(name), readyJobsOf(counts)];
+  const queue = shownNameOf(name);
+  const jobs = readyJobsOf(counts);
   const message = `Queue ${queue} has ${jobs} and no worker. The longest wait is ${roughly(oldestWaitingMs)}`;
   const advice = 'Start a worker. If one is running, compare its queue name, prefix and connection.';
   return { kind: 'no-worker', severity: 'warning', message, advice, queue };

@@ -96,7 +96,8 @@ export class ConcurrentRedrive {
     const items = await Promise.all(lanes.map((lane) => this.readHead(lane)));
     const sends: Send[] = [];
     for (const [index, lane] of lanes.entries()) {
-      const [item, sender] = [items[index], this.newSender()];
+      const item = items[index];
+      const sender = this.newSender();
       if (item === undefined) continue;
       if (item.message === undefined) await this.deliver(lane, item);
       else if (await delivery.takeTurn(sender)) sends.push({ lane, item, sender });
@@ -112,19 +113,19 @@ export class ConcurrentRedrive {
   }
 
   private async settleAnswers(): Promise<void> {
-    const { delivery, waits } = this.deps;
+    const { delivery } = this.deps;
     for (const { lane, item, sender, verdicts } of this.answered.splice(0)) {
       this.running.delete(lane);
       if (verdicts === undefined) continue;
       if (sender.lastReply?.kind === 'failure' && sender.lastReply.hasCrashed === true) this.suspected.add(item.offset);
       if (await delivery.settle(item, verdicts, sender)) this.finish(lane);
-      else [lane.dueAtMs, lane.problem] = [waits.takeBackoff(), waits.problem];
+      else this.backOff(lane);
     }
   }
 
   /** All other letters wait until the consumer has survived this one, or it has used up its crashes. */
   private async sendAlone(offset: number): Promise<void> {
-    const { progress, waits } = this.deps;
+    const { progress } = this.deps;
     while (this.lanes.readTo <= offset) if (!(await this.readMore())) break;
     const lane = this.lanes.all.find(({ head }) => head === offset);
     const item = lane && (await this.readHead(lane));
@@ -135,7 +136,7 @@ export class ConcurrentRedrive {
       const isFinished = await this.deliver(lane, item);
       if (!isFinished && progress.suspect === undefined) {
         this.clearSuspect(offset);
-        [lane.dueAtMs, lane.problem] = [waits.takeBackoff(), waits.problem];
+        this.backOff(lane);
       }
     }
     await this.commit();
@@ -153,7 +154,8 @@ export class ConcurrentRedrive {
 
   /** @returns false at the end, after a failure, and before a letter that is for another node */
   private async readMore(): Promise<boolean> {
-    const [cursor, { end }] = [this.lanes.readTo, this.deps.progress.record];
+    const cursor = this.lanes.readTo;
+    const { end } = this.deps.progress.record;
     const read = cursor < end ? await this.read(cursor, end) : undefined;
     if (read !== undefined) this.lanes.add(read);
     return this.lanes.readTo > cursor;
@@ -170,6 +172,11 @@ export class ConcurrentRedrive {
     const read = await this.deps.read({ cursor, end });
     this.hasReadFailed ||= read === undefined;
     return read;
+  }
+
+  private backOff(lane: RedriveLane): void {
+    lane.dueAtMs = this.deps.waits.takeBackoff();
+    lane.problem = this.deps.waits.problem;
   }
 
   private finish(lane: RedriveLane): void {
