@@ -6,6 +6,7 @@ import { until } from '../../../test/support/until.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { ErrorCode, GuestEngine, MmmqError } from '../../core/index.js';
 import { NodeReports } from '../dispatcher/control/index.js';
+import { NodeSchedules } from '../schedules/node-schedules.js';
 
 const cluster = new MemoryCluster();
 afterEach(() => void jest.restoreAllMocks());
@@ -82,6 +83,16 @@ describe('a guest', () => {
     expect((await guest.get('overview')).problems).toMatchObject([{ kind: 'absent', dispatcher: 'billing' }]);
     expect((await guest.get('topics/order.a')).retention ?? undefined).toBeUndefined();
     expect([appended, cluster.consumer.received]).toEqual([[], []]);
+  });
+
+  it("reports a schedule's problem before it has read the schedules in the background", async () => {
+    const engine = new MemoryEngine();
+    const schedules = [{ name: 'nightly', cron: '0 3 * * *', timezone: 'CST', topic: 'tick' }];
+    await cluster.start(engine, { broker: { schedules } });
+    await until(() => keysOf(engine, 'schedule-node/').length === 1);
+    jest.spyOn(NodeSchedules.prototype, 'start').mockReturnValue();
+    const guest = await cluster.start(guestOn(engine.peer()), { billing: null });
+    expect((await guest.get('overview')).problems).toMatchObject([{ kind: 'schedule', schedule: 'nightly' }]);
   });
 
   it('sees at its first request that a lone application is running, and adds nothing to it', async () => {

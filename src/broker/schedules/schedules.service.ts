@@ -133,12 +133,15 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
   /** Makes the changes of other nodes visible to {@link all} and {@link get}. */
   async refresh(): Promise<void> {
     await this.engine.control.refresh();
-    await Promise.all([this.fixed.refresh(), this.refreshRuns()]);
+    await Promise.all([this.fixed.refresh(), this.runRecords.refresh()]);
   }
 
-  /** Keeps the run of a node that has died out of {@link all} and {@link problems}. */
-  refreshRuns(): Promise<void> {
-    return this.runRecords.refresh();
+  /**
+   * A cheaper {@link refresh}, for a status. A node that has just started learns the schedules of the others, and the
+   * run of a node that has died leaves {@link all} and {@link problems}.
+   */
+  async refreshStatus(): Promise<void> {
+    await Promise.all([this.fixed.ready(), this.runRecords.refresh()]);
   }
 
   /**

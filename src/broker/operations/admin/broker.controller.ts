@@ -34,7 +34,7 @@ export class BrokerController extends AdminController {
       const { endpoint } = this;
       const topicsProblem = endpoint.guest?.topicsProblem;
       const { problems, attention } = await queueAttention.get();
-      if (topicsProblem === undefined) await schedules.refreshRuns();
+      if (topicsProblem === undefined) await schedules.refreshStatus();
       const found =
         topicsProblem === undefined
           ? await overview.get([...schedules.problems(), ...problems], schedules.runningMethods())

@@ -121,7 +121,7 @@ export class MetricsExporter {
       if (await inTime(this.engine.refresh().then(() => true))) {
         await this.copyDispatchers(instruments);
         await this.copyNodes(instruments);
-        await this.schedules.refreshRuns();
+        await this.schedules.refreshStatus();
       }
     } catch (error) {
       // An unreachable engine must not hide mmmq_storage_problems, which reports it.
