@@ -35,6 +35,8 @@ export interface Qualification {
   readonly status: EvidenceStatus;
   /** Evidence fingerprint; null without evidence. */
   readonly fingerprint: string | null;
+  /** The run that produced the evidence, on temporary brokers of its own. It proves nothing about a deployment. */
+  readonly run?: Pick<EvidenceRecord, 'kafkaVersion' | 'nodeVersion' | 'commit' | 'qualifiedAt'>;
 }
 
 type QualificationSettings = Pick<
@@ -72,10 +74,12 @@ export function qualificationOf(
       return { ...selected, status: EvidenceStatus.CLIENT_ACCEPTED, fingerprint: null };
     throw notQualified(clientProblem(installed, evidence));
   }
+  const { kafkaVersion, nodeVersion, commit, qualifiedAt } = record;
   return {
     ...selected,
     status: EvidenceStatus.PASS,
     fingerprint: verifiedFingerprint(record, installed, registry, tuple),
+    run: { kafkaVersion, nodeVersion, commit, qualifiedAt },
   };
 }
 

@@ -27,6 +27,7 @@ import {
 } from '../../../test/support/signed-provisioning.js';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
 import { until } from '../../../test/support/until.js';
+import { EVIDENCE } from '../cards/index.js';
 import type { KafkaDestination } from '../settings/index.js';
 
 const open = publishers();
@@ -376,13 +377,27 @@ describe('KafkaPublisher', () => {
     expect(JSON.stringify(described)).not.toMatch(/127\.0\.0\.1|"topic":/);
   });
 
+  it('keeps the identity of the qualification apart from that of the deployment [K140]', async () => {
+    const first = (await open(new PublisherCluster())).publisher.describe();
+    const second = (await open(new PublisherCluster(), { bootstrapServers: ['127.0.0.1:9099'] })).publisher.describe();
+    const record = EVIDENCE.records.find(({ clientVersion }) => clientVersion === first.evidence.clientVersion);
+    const { kafkaVersion, nodeVersion, commit, qualifiedAt } = record;
+    expect(first.evidence.qualificationEnvironmentIdentity).toEqual({ kafkaVersion, nodeVersion, commit, qualifiedAt });
+    expect(second.evidence).toEqual(first.evidence);
+    expect(second.bootstrapSha256).not.toBe(first.bootstrapSha256);
+    // The evidence passes here too, and does not replace the check of the cluster.
+    await expect(open(new PublisherCluster(), { clusterId: 'another' })).rejects.toMatchObject({
+      code: 'MMMQ_KAFKA_TOPOLOGY',
+    });
+  });
+
   it('accepts events with QUALIFICATION_ONLY, but never becomes ACTIVE_READY', async () => {
     const { publisher } = await open(new PublisherCluster(), { activation: 'QUALIFICATION_ONLY' });
     expect(publisher.readiness).toBe('QUALIFICATION_READY');
     expect(describeOutcome(await publisher.publish(publicationOf('e-1')))).toBe('ACKNOWLEDGED t-0@0');
     expect(publisher.describe()).toMatchObject({
       runtimeState: 'QUALIFICATION_READY',
-      evidence: { status: 'NOT_COMPARED', fingerprint: null },
+      evidence: { status: 'NOT_COMPARED', fingerprint: null, qualificationEnvironmentIdentity: null },
     });
   });
 });

@@ -52,10 +52,12 @@ function describeEvidence({
   clientVersion,
   status,
   fingerprint,
+  run,
 }: Qualification): Readonly<Record<string, unknown>> {
   return {
     status,
     fingerprint,
+    qualificationEnvironmentIdentity: run ?? null,
     tupleId: tuple.tupleId,
     environment: tuple.environment,
     clientVersion,
