@@ -30,17 +30,17 @@ const MMMQ_IMPORT = /from ['"]mmmq[/'"]/;
 const LISTENER_FILE = 'order-events.listener';
 const LISTENER_CLASS = 'OrderEventsListener';
 const LISTENER = `import { Injectable, Logger } from '@nestjs/common';
-import { MessageListener } from 'mmmq';
+import { DurableOnEvent } from 'mmmq';
 
 @Injectable()
 export class ${LISTENER_CLASS} {
   private readonly logger = new Logger(${LISTENER_CLASS}.name);
 
-  // To publish, inject Producer from 'mmmq' and call:
-  //   await producer.produce('order.created', { id: 7 });
-  // Returning acknowledges the message. Throwing retries it.
-  // Progress is stored under the name. Give another listener for this topic another name.
-  @MessageListener('order.created', { name: 'orders' })
+  // To emit, inject EventEmitter2 from '@nestjs/event-emitter' and call:
+  //   await events.emitAsync('order.created', { id: 7 });
+  // If this method throws, the event is retried.
+  // Events are stored under the name, so every handler needs its own.
+  @DurableOnEvent('order.created', { name: 'orders' })
   onCreated(order: { id: number }): void {
     this.logger.log(\`order \${order.id} was created\`);
   }
@@ -76,7 +76,7 @@ export function nestAdd({ sourceRoot = 'src' }: { sourceRoot?: string }): (tree:
     if (redisUser !== undefined)
       logger.info(`The queues of ${redisUser} stay on Redis. To move them, see node_modules/mmmq/${JOBS_GUIDE}`);
     if (tree.exists(listenerPath) || module.text.includes(LISTENER_CLASS))
-      logger.warn(`No example listener was added, because ${listenerPath} or ${LISTENER_CLASS} exists.`);
+      logger.warn(`No example handler was added, because ${listenerPath} or ${LISTENER_CLASS} exists.`);
     else if (module.addToModule(name, 'providers', LISTENER_CLASS)) {
       const hasExtensions = file.endsWith('.js') || /"type":\s*"module"/.test(textOf(tree, 'package.json'));
       module.addImport(LISTENER_CLASS, `./${LISTENER_FILE}${hasExtensions ? '.js' : ''}`);
@@ -84,10 +84,10 @@ export function nestAdd({ sourceRoot = 'src' }: { sourceRoot?: string }): (tree:
     }
     tree.overwrite(modulePath, module.text);
 
-    // Without the hooks, each restart in watch mode interrupts the running listeners.
+    // Without the hooks, each restart in watch mode interrupts the running handlers.
     if (!main.text.includes('enableShutdownHooks')) {
       if (main.callOnApplication('enableShutdownHooks()')) tree.overwrite(mainPath, main.text);
-      else logger.warn('Call app.enableShutdownHooks() at startup, so that running listeners can finish at shutdown.');
+      else logger.warn('Call app.enableShutdownHooks() at startup, so that running handlers can finish at shutdown.');
     }
     convertTests(tree, sourceRoot, name, context);
     ignore(tree, dataDir);

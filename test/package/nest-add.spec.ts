@@ -31,13 +31,13 @@ const BULLMQ = { bullmq: '^6.9.0', '@nestjs/bullmq': '^12.0.0' };
 const JOBS_ON = /^ +jobs: \{\n +removeOnComplete: .*\n +removeOnFail: /m;
 const COMMON = "import { Module } from '@nestjs/common';\n";
 const mainOf = (extension: string): string => `import { NestFactory } from '@nestjs/core';
-import { Producer } from 'mmmq';
+import { EventEmitter2 } from '@nestjs/event-emitter';
 import { AppModule } from './app.module${extension}';
 
 async function bootstrap() {
   const app = await NestFactory.create(AppModule); // the application
   await app.listen(0, '127.0.0.1');
-  await app.get(Producer).produce('order.created', { id: 7 });
+  await app.get(EventEmitter2).emitAsync('order.created', { id: 7 });
 }
 void bootstrap();
 `;
@@ -84,7 +84,7 @@ describe('nest add mmmq', () => {
   it.each([
     { type: 'module', extension: '.js', dependencies: BULLMQ },
     { type: 'commonjs', extension: '', dependencies: {} },
-  ])('gives a $type application a working listener, and changes nothing the second time', async (project) => {
+  ])('gives a $type application a working handler, and changes nothing the second time', async (project) => {
     const { type, extension, dependencies } = project;
     const hasJobs = dependencies === BULLMQ;
     const dir = await application({
@@ -109,7 +109,10 @@ describe('nest add mmmq', () => {
     const program = start(join(dir, 'dist/main.js'), { cwd: dir });
     await program.printed(/order 7 was created/);
     await program.end();
-    expect([program.errors, await readdir(join(dir, 'data'))]).toEqual(['', expect.arrayContaining(['order.created'])]);
+    expect([program.errors, await readdir(join(dir, 'data'))]).toEqual([
+      '',
+      expect.arrayContaining(['handler.orders']),
+    ]);
   });
 
   it.each([
@@ -221,7 +224,7 @@ beforeEach(async () => {
   it("leaves the user's data directory and listener file alone", async () => {
     const own = { 'data/countries.csv': 'kr', 'src/order-events.listener.ts': '// mine' };
     const dir = await linkedApplication({ ...own, 'src/app.module.ts': moduleOf('{}') });
-    expect(await nestAdd(dir)).toContain('No example listener was added');
+    expect(await nestAdd(dir)).toContain('No example handler was added');
     expect(await filesOf(dir)).toMatchObject({
       ...own,
       '.gitignore': '# Events and jobs stored by mmmq\n/mmmq-data\n',

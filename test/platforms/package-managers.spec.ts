@@ -19,22 +19,29 @@ const STOP_ON_DELIVERY = `
   process.stdout.write = (text) => write.call(process.stdout, text, () => /order 7/.test(text) && process.exit());
 `;
 
-/** The parts of a project from `nest new` that `nest add` reads, with a `main.ts` that publishes. */
+/** The parts of a project from `nest new` that `nest add` reads, with a `main.ts` that emits. */
 const NEST_APPLICATION = {
   'package.json': JSON.stringify({
     name: 'shop',
     type: 'module',
-    dependencies: tested('@nestjs/common', '@nestjs/core', '@nestjs/platform-express', 'reflect-metadata', 'rxjs'),
+    dependencies: tested(
+      '@nestjs/common',
+      '@nestjs/core',
+      '@nestjs/event-emitter',
+      '@nestjs/platform-express',
+      'reflect-metadata',
+      'rxjs',
+    ),
     devDependencies: tested('@nestjs/cli', '@types/node', 'typescript'),
   }),
   'src/app.module.ts': "import { Module } from '@nestjs/common';\n\n@Module({})\nexport class AppModule {}\n",
   'src/main.ts': `import { NestFactory } from '@nestjs/core';
-    import { Producer } from 'mmmq/producer';
+    import { EventEmitter2 } from '@nestjs/event-emitter';
     import { AppModule } from './app.module.js';
 
     const app = await NestFactory.create(AppModule);
     await app.listen(0, '127.0.0.1');
-    await app.get(Producer).produce('order.created', { id: 7 });`,
+    await app.get(EventEmitter2).emitAsync('order.created', { id: 7 });`,
 };
 
 /** The words of the first line that starts like this, in the README or else on the page on compatibility. */
@@ -102,7 +109,7 @@ describe.each([
   );
 
   it(
-    'gives a working listener after nest add',
+    'gives a working handler after nest add',
     async () => {
       const cwd = await application.empty(NEST_APPLICATION);
       // Only the package, as `nest add` itself would install it from a registry.
