@@ -60,6 +60,6 @@ export default {
   projects: [...names.map(projectOf), ...onChosenEngine.map(engineProjectOf)],
   // Modules that a spec imported are never freed. After a hundred specs, a worker would mostly collect garbage.
   workerIdleMemoryLimit: '1GB',
-  // Waits for a condition have their own limits and report what they waited for. This one is for a busy machine.
+  // For a busy machine. The limit in test/support/until.ts is just below it, and reports what a test waited for.
   testTimeout: 180_000,
 };

@@ -11,7 +11,8 @@ import { GroupAdmin } from '../kafka/support/group-admin.js';
 import { openTransport, writeRecords } from '../kafka/support/raw-client.js';
 import { SILENT } from '../support/broker-application.js';
 import { newNamespace } from '../support/kafka-engine.js';
-import { eventually, readFixture, succeeds } from './fixture.js';
+import { until } from '../support/until.js';
+import { readFixture, succeeds } from './fixture.js';
 
 /** The listener had failed twice for the third of four records. */
 const released = readFixture<{
@@ -46,7 +47,7 @@ async function consume(records: typeof released.records) {
       replicationFactor: 1,
       configs: { 'retention.ms': '-1' },
     });
-    await eventually(() => succeeds(reader.offsetOf({ topic: name, partition: 0 }, 'latest')));
+    await until(() => succeeds(reader.offsetOf({ topic: name, partition: 0 }, 'latest')));
   }
   await writeRecords(
     transport,
@@ -60,7 +61,7 @@ async function consume(records: typeof released.records) {
     .replace(released.clusterId, String(clusterId))
     .replace(released.topicId, String(topics.get(topic)?.topicId));
   const group = new GroupAdmin(transport, topic);
-  await eventually(() => succeeds(group.committed()));
+  await until(() => succeeds(group.committed()));
   await group.commitWhileEmpty([{ ...released.commit, topic, metadata }]);
 
   const calls: number[] = [];
@@ -87,7 +88,7 @@ async function consume(records: typeof released.records) {
 describe('the commit metadata of release 980e7da0', () => {
   it('continues the attempts and the history of the failing record', async () => {
     const { calls, letters } = await consume(released.records);
-    await eventually(() => calls.includes(3));
+    await until(() => calls.includes(3));
     expect(calls).toEqual([2, 3]);
     const [letter] = await letters();
     const headers = Object.fromEntries(letter?.headers.map(([name, value]) => [name, String(value)]) ?? []);
@@ -104,7 +105,7 @@ describe('the commit metadata of release 980e7da0', () => {
   it('stops the partition if the record before the offset is no longer the same', async () => {
     const { app, calls } = await consume(released.records.map((record) => ({ ...record, value: '{"n":9}' })));
     const status = () => JSON.stringify(app.get(KafkaConsumer).status);
-    await eventually(() => calls.length > 0 || status().includes('OFFSET_OUT_OF_RANGE'));
+    await until(() => calls.length > 0 || status().includes('OFFSET_OUT_OF_RANGE'));
     expect(calls).toEqual([]);
   });
 });

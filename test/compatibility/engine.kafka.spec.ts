@@ -7,7 +7,8 @@ import { KafkaCluster } from '../kafka-cluster/index.js';
 import { GroupAdmin } from '../kafka/support/group-admin.js';
 import { openTransport, writeRecords } from '../kafka/support/raw-client.js';
 import { kafkaOptionsOf, newNamespace } from '../support/kafka-engine.js';
-import { KAFKA_RELEASES, eventually, readFixture, succeeds } from './fixture.js';
+import { until } from '../support/until.js';
+import { KAFKA_RELEASES, readFixture, succeeds } from './fixture.js';
 import { itContinuesTheKilledBroker } from './killed-broker.js';
 
 interface StoredTopic {
@@ -32,7 +33,7 @@ async function restore(transport: KafkaTransport, namespace: string, commit: str
   for (const [suffix, { topicId }] of Object.entries(topics)) {
     const topic = namespace + suffix;
     await createTopic(transport, { topic, partitions: 1, replicationFactor: 1, configs: CONFIGS });
-    await eventually(() => succeeds(reader.offsetOf({ topic, partition: 0 }, 'latest')));
+    await until(() => succeeds(reader.offsetOf({ topic, partition: 0 }, 'latest')));
     newIds.set(topicId, (await reader.leaders.leaderOf({ topic, partition: 0 })).topicId);
   }
   const withNewIds = (value: string) => [...newIds].reduce((text, [old, id]) => text.replace(old, id), value);
@@ -52,7 +53,7 @@ async function restore(transport: KafkaTransport, namespace: string, commit: str
   for (const [suffix, commits] of Object.entries(groups)) {
     const coordinator = new GroupAdmin(transport, namespace + suffix);
     // A new cluster creates its offsets topic on the first request.
-    await eventually(() => succeeds(coordinator.committed()));
+    await until(() => succeeds(coordinator.committed()));
     await coordinator.commitWhileEmpty(commits.map((each) => ({ ...each, topic: namespace + each.topic })));
   }
 }

@@ -4,7 +4,8 @@ import { describe, expect, it } from '@jest/globals';
 import { mmmqConnection } from '../../src/bullmq/index.js';
 import { mmmq } from '../support/recording-terminal.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { copyFixture, eventually, JOB_ROW_RELEASES } from './fixture.js';
+import { until } from '../support/until.js';
+import { copyFixture, JOB_ROW_RELEASES } from './fixture.js';
 import { withQueues } from './job-checks.mjs';
 import { UNERASED } from './newer-job-checks.mjs';
 import { itContinuesTheJobs, JOB_API } from './stored-jobs.js';
@@ -50,7 +51,7 @@ describe.each(JOB_ROW_RELEASES)('the other files that release %s left in a job d
     expect(await hasRemovedJob()).toBe(true);
     await withQueues(JOB_API, mmmqConnection({ dir }), async (open) => {
       await open.queue('mail').count();
-      await eventually(async () => !(await hasRemovedJob()));
+      await until(async () => !(await hasRemovedJob()));
     });
   });
 });

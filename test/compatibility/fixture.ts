@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import type { INestApplication } from '@nestjs/common';
 import { TopicQueueService } from '../../src/index.js';
-import { until } from '../support/until.js';
 
 /** The stored messages of each topic, in offset order. */
 export type Topics = Record<string, string[]>;
@@ -78,9 +77,6 @@ export function withoutTimestamps(topics: Topics): Topics {
   const strip = (message: string) => message.replace(/,"timestamp":\d+\}$/, '}');
   return Object.fromEntries(Object.entries(topics).map(([topic, messages]) => [topic, messages.map(strip)]));
 }
-
-/** Like `until`, with a limit that allows for a shared server on a busy machine. */
-export const eventually = (condition: () => boolean | Promise<boolean>): Promise<void> => until(condition, 60_000);
 
 export type Json = Record<string, unknown>;
 

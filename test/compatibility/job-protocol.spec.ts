@@ -9,7 +9,8 @@ import { mmmqConnection, type MmmqConnectionOptions } from '../../src/bullmq/ind
 import { brokerApplication } from '../support/broker-application.js';
 import { itOnPosix } from '../support/posix.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { eventually, readFixture } from './fixture.js';
+import { until } from '../support/until.js';
+import { readFixture } from './fixture.js';
 import { frameOf, FROZEN_AT, makeCalls, onFrames } from './job-calls.mjs';
 import { withQueues } from './job-checks.mjs';
 import { essenceOf, recordedServer } from './recorded-calls.js';
@@ -70,7 +71,7 @@ describe("today's server, with the requests of release 980e7da0", () => {
       try {
         for (const [index, request] of framesOf(released.socket.fromClient).entries()) {
           socket.write(request);
-          await eventually(() => frames.length === index + 2 || socket.destroyed);
+          await until(() => frames.length === index + 2 || socket.destroyed);
         }
       } finally {
         socket.destroy();

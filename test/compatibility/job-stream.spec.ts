@@ -6,7 +6,8 @@ import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals
 import { mmmqConnection } from '../../src/bullmq/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { MemoryEngine } from '../support/memory-engine.js';
-import { eventually, readFixture } from './fixture.js';
+import { until } from '../support/until.js';
+import { readFixture } from './fixture.js';
 import { frameOf, FROZEN_AT, makeStreamCalls, onFrames, WARM_UP } from './job-calls.mjs';
 import { essenceOf, type Recorded, recordedServer } from './recorded-calls.js';
 import { JOB_API } from './stored-jobs.js';
@@ -93,7 +94,7 @@ describe("today's broker, with the streams of release 86050e8a", () => {
       const ended = once(response, 'end');
       for (const [index, frame] of frames.entries()) {
         if (frame.from === 'client') stream.write(frameOf(frame.id, bytesOf(frame)));
-        else await eventually(() => received.length >= fromBroker(frames.slice(0, index + 1)).length);
+        else await until(() => received.length >= fromBroker(frames.slice(0, index + 1)).length);
       }
       stream.end();
       await ended;

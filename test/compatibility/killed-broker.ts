@@ -3,7 +3,8 @@ import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { DelayService, DispatcherModule, OperationsModule, type BrokerOptions } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { TestConsumer } from '../support/test-consumer.js';
-import { callsTo, CENTURY_MS, eventually, type Json, readFixture, type Topics } from './fixture.js';
+import { until } from '../support/until.js';
+import { callsTo, CENTURY_MS, type Json, readFixture, type Topics } from './fixture.js';
 
 /** What the release's API showed before the kill. generator/broker-state.mjs has the steps that led to it. */
 interface LastState {
@@ -58,11 +59,11 @@ export function itContinuesTheKilledBroker(
       }),
     ];
     ({ app, url } = await brokerApplication({ broker, metadata: { imports } }));
-    await eventually(async () => (await isDrained('lanes')) && (await isDrained('billing')));
-    await eventually(async () => (await get(`jobs/${replay.id}`))['state'] !== 'running');
-    await eventually(() => app?.get(DelayService).isLoading === false);
-    await eventually(async () => (await list('delayed')).every(({ deliverAt }) => Number(deliverAt) > Date.now()));
-    await eventually(async () => (await list('schedules')).every(({ nextAt }) => Number(nextAt) > Date.now()));
+    await until(async () => (await isDrained('lanes')) && (await isDrained('billing')));
+    await until(async () => (await get(`jobs/${replay.id}`))['state'] !== 'running');
+    await until(() => app?.get(DelayService).isLoading === false);
+    await until(async () => (await list('delayed')).every(({ deliverAt }) => Number(deliverAt) > Date.now()));
+    await until(async () => (await list('schedules')).every(({ nextAt }) => Number(nextAt) > Date.now()));
   }
 
   beforeAll(async () => {
@@ -108,7 +109,7 @@ export function itContinuesTheKilledBroker(
     await call('PUT', 'admin/v1/dispatchers/archive', { ...before.archive, host: consumer.url });
     expect(await get('dispatchers/archive')).toMatchObject({ paused: true, lag: 3 });
     await call('POST', 'admin/v1/dispatchers/archive/resume', {});
-    await eventually(() => isDrained('archive'));
+    await until(() => isDrained('archive'));
     expect(received('archive')).toEqual(stored('order.created', [9, 10, 11]));
   });
 

@@ -7,7 +7,8 @@ import { sql } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { type ProcessOptions, sharedApplication } from '../support/shared-application.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { eventually, JOB_ROW_RELEASES, SHARING_RELEASES } from './fixture.js';
+import { until } from '../support/until.js';
+import { JOB_ROW_RELEASES, SHARING_RELEASES } from './fixture.js';
 import { withQueues } from './job-checks.mjs';
 import { expectJobsBothWays, startReleasedWorker } from './released-worker.js';
 import { JOB_API } from './stored-jobs.js';
@@ -76,7 +77,7 @@ describe.each(SHARING_RELEASES)("a node of release %s and one of today's package
 
     await writeFile(holdUntil, '');
     await second.run('publish', 'mail', { text: 'next' });
-    await eventually(() => lines(/ got mail next/).length > 0);
+    await until(() => lines(/ got mail next/).length > 0);
     await second.close();
     for (const name of [firstName, secondName]) expect(texts(name, 'order.a')).toEqual(['first', 'second']);
     expect(texts(secondName, 'job')).toEqual(['first', 'second']);

@@ -3,7 +3,7 @@ import { expect } from '@jest/globals';
 import { mmmqConnection, type MmmqConnectionOptions } from '../../src/bullmq/index.js';
 import type { ReleasedSource } from '../queues/support/released-source.js';
 import type { NodeProcess, nodeProcesses } from '../support/node-process.js';
-import { eventually } from './fixture.js';
+import { until } from '../support/until.js';
 import { withQueues } from './job-checks.mjs';
 import { JOB_API } from './stored-jobs.js';
 
@@ -24,7 +24,7 @@ export async function expectJobsBothWays(worker: NodeProcess, options: MmmqConne
     const answers: number[] = [];
     open.worker('answers', async ({ data }) => void answers.push(data));
     const question = await open.queue('questions').add('question', 41);
-    await eventually(async () => answers.length > 0 && (await question.isCompleted()));
+    await until(async () => answers.length > 0 && (await question.isCompleted()));
     expect(answers).toEqual([42]);
   });
   expect(await worker.end()).toEqual({ code: 0, signal: null });

@@ -4,7 +4,8 @@ import * as bullmq from 'bullmq';
 import * as extensions from '../../src/bullmq/index.js';
 import { type BrokerOptions, DispatcherModule, OperationsModule } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
-import { callsTo, eventually, type Json, readFixture } from './fixture.js';
+import { until } from '../support/until.js';
+import { callsTo, type Json, readFixture } from './fixture.js';
 import { finishJobs, readEvents, readJobs } from './job-checks.mjs';
 import { checkNewerJobs, INTAKE_QUEUES } from './newer-job-checks.mjs';
 
@@ -103,7 +104,7 @@ export function itContinuesTheJobs(stateFile: string, restore: () => Promise<Res
         broker,
         DispatcherModule.forRoot([{ name: 'feed', patterns: ['order.created'], target: 'queue:fed' }]),
       );
-      await eventually(async () => {
+      await until(async () => {
         const { lag, topicCount } = await call('GET', 'admin/v1/dispatchers/feed');
         return lag === 0 && topicCount === 1;
       });

@@ -4,7 +4,8 @@ import { Webhook } from 'standardwebhooks';
 import { type BrokerOptions, DispatcherModule, OperationsModule } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { ack, answer, TestConsumer } from '../support/test-consumer.js';
-import { callsTo, eventually, type Json, readFixture } from './fixture.js';
+import { until } from '../support/until.js';
+import { callsTo, type Json, readFixture } from './fixture.js';
 
 /** generator/retries.mjs has the steps that led to it. */
 interface LastState {
@@ -33,7 +34,7 @@ export function itContinuesTheRetries(
   const call = callsTo(() => url);
   const received = (name: string) => consumer.received.filter(({ headers }) => headers['mmmq-dispatcher'] === name);
   const untilDrained = (name: string) =>
-    eventually(async () => {
+    until(async () => {
       const { lag, topicCount } = await call('GET', `admin/v1/dispatchers/${name}`);
       return lag === 0 && topicCount === 1;
     });

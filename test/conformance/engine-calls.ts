@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import { ENTRY_HEADER_BYTES, type Claim, type Engine, type Leadership, type Membership } from '../../src/core/index.js';
-import { until as untilTrue } from '../support/until.js';
+import { BEFORE_TIMEOUT_MS, until as untilTrue } from '../support/until.js';
 import type { EngineUnderTest } from './engines.js';
 
 export const ALL = { maxCount: 1000, maxBytes: 1_000_000 };
@@ -45,8 +45,9 @@ export async function checkpointsOf(engine: Engine, topic?: string): Promise<str
 
 export function waitsFor(subject: EngineUnderTest) {
   /** Pauses between looks, because a condition may query a server. */
+  const limitMs = subject.waitLimitMs ?? BEFORE_TIMEOUT_MS;
   const until = (condition: () => boolean | Promise<boolean>): Promise<void> =>
-    untilTrue(async () => (await condition()) || setTimeout(5, false), subject.waitLimitMs).catch((error: Error) => {
+    untilTrue(async () => (await condition()) || setTimeout(5, false), limitMs).catch((error: Error) => {
       throw new Error(`condition not met: ${condition.toString()}`, { cause: error });
     });
 

@@ -36,7 +36,7 @@ export interface EngineUnderTest {
   readonly name: string;
   /** Whether several nodes can share a store. Its `peer`, `revoke` and `fence` are then required. */
   readonly isShared: boolean;
-  /** The limit of each wait, for an engine whose takeovers take longer than 20 s. Raise Jest's timeout too. */
+  /** The limit of each wait. A takeover that waits out the engine's session must exceed it. */
   readonly waitLimitMs?: number;
   /** The ways in which a log can lose its end. Each needs the store's `backUp`. */
   readonly divergences?: readonly string[];

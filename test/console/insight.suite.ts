@@ -34,7 +34,7 @@ export function describeInsight(stage: Stage): void {
 
     it('opens charts that already have history', async () => {
       const { broker } = stage.busy;
-      await until(async () => (await broker.call<History>('GET', 'history')).samples.length >= 3, 60_000);
+      await until(async () => (await broker.call<History>('GET', 'history')).samples.length >= 3);
       const tab = await ConsoleTab.open(stage.browser, broker.origin, TOKENS.reader);
       // From now on, only the broker's history can fill a chart.
       await tab.page.route('**/overview', () => undefined);

@@ -29,7 +29,7 @@ it('leaves most of the reserve to others while a backlog fails on a full disk, a
     await until(async () => {
       scripted.clock.advanceToNext();
       return (await engine.checkpoints())[0]?.nextOffset === log.nextOffset;
-    }, 90_000);
+    });
     expect(scripted.run.counters.delivered).toBe(log.nextOffset);
   } finally {
     await scripted.stop();

@@ -122,7 +122,7 @@ describe('the built broker with lanes', () => {
       isPoisoned = false;
       const broker = await brokers.start(options);
       const end = (await offsetOf(broker.publish({ topic: 't', content: 'last', key: 'k0' }))) + 1;
-      await until(() => accepted.length >= end && new Set(accepted.map(({ offset }) => offset)).size === end, 90_000);
+      await until(() => accepted.length >= end && new Set(accepted.map(({ offset }) => offset)).size === end);
 
       const keys = Array.from<string | undefined>({ length: end });
       for (const { offset, key } of accepted) keys[offset] = key;

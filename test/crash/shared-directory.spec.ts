@@ -35,7 +35,7 @@ interface Node {
 
 /** It polls rarely, because the processes need the CPU. */
 function eventually(condition: () => boolean | Promise<boolean>): Promise<void> {
-  return until(async () => (await condition()) || setTimeout(200, false), 90_000);
+  return until(async () => (await condition()) || setTimeout(200, false));
 }
 
 /** Processes that use the events and jobs of one directory, and the faults that can be done to them. */

@@ -23,8 +23,6 @@ const FIRST_SEGMENT = '0000000000000000000';
 const SEQUENTIAL_PUBLISHES = 30;
 /** An append stats its segment again if the last sync was this long ago. */
 const STAT_AFTER_MS = 100;
-/** Loading the modules makes about 15,000 traced calls, and each waits for strace. That is slow on a busy machine. */
-const FIRST_OUTPUT_WITHIN_MS = 120_000;
 const WRITES = /^(write|writev|pwrite64|pwritev2?|send(to|msg|mmsg))$/;
 const SYNCS = /^f(data)?sync$/;
 
@@ -35,7 +33,7 @@ async function tracedBroker(cwd: string, config = ''): Promise<{ broker: BrokerP
   const under = [...straceCommand(traceFile), '--seccomp-bpf'];
   // strace cannot see file operations that Node submits through io_uring.
   const broker = await brokers.spawn({ cwd, config, under, env: { UV_USE_IO_URING: '0' } });
-  await until(() => sleep(20).then(() => broker.output + broker.errors !== ''), FIRST_OUTPUT_WITHIN_MS);
+  await until(() => sleep(20).then(() => broker.output + broker.errors !== ''));
   await broker.ready();
   return { broker, trace: async () => new Trace(await readTrace(traceFile), join(cwd, 'data')) };
 }

@@ -54,7 +54,8 @@ beforeEach(async () => {
     sha256: createHash('sha256').update(tokenOf(scope)).digest('hex'),
     scopes: [scope],
   }));
-  const dispatcher = { name: 'd', host: consumer.url, patterns: ['**'], maxResends: 0, backoff: { initialMs: 60_000 } };
+  const backoff = { initialMs: 600_000, maxMs: 600_000 };
+  const dispatcher = { name: 'd', host: consumer.url, patterns: ['**'], maxResends: 0, backoff };
   const record = (...parts) => logged.push(parts.join(' '));
   ({ app } = await brokerApplication({
     broker: {

@@ -1,6 +1,6 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { afterAll, describe, expect, it, jest } from '@jest/globals';
+import { afterAll, describe, expect, it } from '@jest/globals';
 import { type NodeProcess, nodeProcesses } from '../support/node-process.js';
 import { shops } from '../support/shop.js';
 
@@ -9,7 +9,6 @@ const { shop } = shops();
 const start = nodeProcesses();
 const created: string[] = [];
 afterAll(() => Promise.all(created.map((dir) => rm(dir, { recursive: true }))));
-jest.setTimeout(60_000);
 
 async function inMemory(): Promise<string> {
   created.push(await mkdtemp('/dev/shm/mmmq-test-'));

@@ -46,7 +46,7 @@ it('leaves the directory of a stopped application alone between requests, and do
   const { call, program } = await openConsole([dir]);
   await call('overview');
   const isHeld = () => readFileSync(join(dir, '.mmmq.lock'), 'utf8').startsWith(`${program.pid} queues`);
-  await until(() => !isHeld(), 60_000);
+  await until(() => !isHeld());
   // The broker's slowest poll comes every five seconds.
   for (let waitedMs = 0; waitedMs < 7_000; waitedMs += 100) {
     await setTimeout(100);
@@ -54,7 +54,7 @@ it('leaves the directory of a stopped application alone between requests, and do
   }
   expect(await call('overview')).toMatchObject({ deadLettersOpen: 1 });
 
-  await until(() => !isHeld(), 60_000);
+  await until(() => !isHeld());
   // A guest keeps asking for an owner's socket, which creates a hidden folder.
   await rm(dir, { recursive: true, maxRetries: 10 });
   await mkdir(dir);

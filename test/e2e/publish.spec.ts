@@ -538,7 +538,7 @@ describe('The number of pending publishes', () => {
     const body = messageJson();
     const flood = await RawHttp.to(port);
     flood.send((head(`content-length: ${body.length}`) + body).repeat(MAX_PENDING_REQUESTS));
-    await until(() => pendingCount() === MAX_PENDING_REQUESTS, FLOOD_LIMIT_MS);
+    await until(() => pendingCount() === MAX_PENDING_REQUESTS);
 
     const other = await RawHttp.to(port);
     send(other, body);
@@ -550,7 +550,7 @@ describe('The number of pending publishes', () => {
     });
     expect([pendingCount(), pendingBytes()]).toEqual([MAX_PENDING_REQUESTS, MAX_PENDING_REQUESTS * body.length]);
     gate.open();
-    await until(() => pendingCount() === 0, FLOOD_LIMIT_MS);
+    await until(() => pendingCount() === 0);
     expect(pendingBytes()).toBe(0);
     send(other, body);
     expect(await other.answer()).toMatchObject({ status: 200 });
@@ -578,7 +578,7 @@ describe('The number of pending publishes', () => {
     const large = `${head(`content-length: ${body.length}\r\nx-large: ${'x'.repeat(15_000)}`)}${body}`;
     const flood = await RawHttp.to(port);
     flood.send(large.repeat(fitting));
-    await until(() => pendingCount() === fitting, FLOOD_LIMIT_MS);
+    await until(() => pendingCount() === fitting);
 
     const other = await RawHttp.to(port);
     other.send(large);
@@ -587,7 +587,7 @@ describe('The number of pending publishes', () => {
     expect(response?.body).toContain('bytes of their headers');
     expect([pendingCount(), pendingBytes()]).toEqual([fitting, fitting * body.length]);
     gate.open();
-    await until(() => pendingCount() === 0, FLOOD_LIMIT_MS);
+    await until(() => pendingCount() === 0);
     other.send(large);
     expect(await other.answer()).toMatchObject({ status: 200 });
     flood.socket.destroy();

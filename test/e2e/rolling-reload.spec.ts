@@ -16,7 +16,7 @@ it('loses no request and keeps its sign-in link while a cluster on one directory
   const program = join(import.meta.dirname, 'rolling-reload.program.mjs');
   const app = start(program, { cwd: await newDirectory(), env: { PORT } });
   const eventually = (condition: () => boolean): Promise<void> =>
-    until(() => condition() || setTimeout(50, false), 120_000).catch((cause) => {
+    until(() => condition() || setTimeout(50, false)).catch((cause) => {
       throw new Error(`${app.output.replaceAll(/^handled .*\n/gm, '')}${app.errors}`, { cause });
     });
   await eventually(() => app.output.includes('started'));

@@ -1,15 +1,13 @@
 import { readdir, writeFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { afterEach, describe, expect, it } from '@jest/globals';
 import { releasedSource } from '../queues/support/released-source.js';
 import { directoryNode } from '../support/directory-engine.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { sharedApplication } from '../support/shared-application.js';
 import { type SmallDisk, smallDisks } from '../support/small-disk.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { untilTrue } from '../support/until.js';
-
-jest.setTimeout(180_000);
+import { BEFORE_TIMEOUT_MS, untilTrue } from '../support/until.js';
 
 const CLEAN = { code: 0, signal: null };
 const ORDERS = [['orders', 'order.*']];
@@ -154,7 +152,7 @@ describe('processes that share a directory', () => {
     await seen(/worker got order.a before/);
     owner.kill('SIGSTOP');
     // This gives up before the 30 seconds for which a call waits at other times are over.
-    await worker.close();
+    await Promise.all([worker.close(), worker.printed(/result 2 /, BEFORE_TIMEOUT_MS)]);
     owner.kill('SIGCONT');
   });
 

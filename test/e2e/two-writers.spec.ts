@@ -2,7 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { afterAll, describe, expect, it, jest } from '@jest/globals';
+import { afterAll, describe, expect, it } from '@jest/globals';
 import { type NodeProcess, nodeProcesses } from '../support/node-process.js';
 import { shops } from '../support/shop.js';
 
@@ -29,7 +29,6 @@ else unmount();
 
 const start = nodeProcesses();
 const { run, shop } = shops();
-jest.setTimeout(120_000);
 
 let count = 0;
 const newName = () => `data-${(count += 1)}`;

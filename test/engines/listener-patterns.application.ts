@@ -5,12 +5,11 @@ import { nodeProcesses } from '../support/node-process.js';
 import { until } from '../support/until.js';
 
 const PROGRAM = resolve('test/engines/listener-patterns.program.mjs');
-const WAIT_MS = 90_000;
 const POLL_MS = 50;
 
 /** Like `until`, with a pause between looks, because each is a request. */
 export function eventually(condition: () => boolean | Promise<boolean>): Promise<void> {
-  return until(async () => (await condition()) || setTimeout(POLL_MS, false), WAIT_MS).catch((error: unknown) => {
+  return until(async () => (await condition()) || setTimeout(POLL_MS, false)).catch((error: unknown) => {
     throw new Error(`condition not met: ${condition.toString()}`, { cause: error });
   });
 }

@@ -7,6 +7,7 @@ import { LocalModule } from '../../src/local/index.js';
 import { Producer } from '../../src/producer/index.js';
 import { newSchemaName, postgresEngine, postgresOptions, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
+import { BEFORE_TIMEOUT_MS } from '../support/until.js';
 
 const heard: unknown[] = [];
 
@@ -80,7 +81,7 @@ describe('LocalModule on PostgreSQL', () => {
       await untilTrue(() => heard.length >= 2);
       await first.close();
       await publish('a2', 'b2');
-      await untilTrue(() => heard.includes('a2') && heard.includes('b2'));
+      await untilTrue(() => heard.includes('a2') && heard.includes('b2'), BEFORE_TIMEOUT_MS);
       expect(heard.toSorted()).toEqual(['a1', 'a2', 'b1', 'b2']);
     } finally {
       await Promise.all([first.close(), second.close()]);

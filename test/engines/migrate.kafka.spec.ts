@@ -54,7 +54,7 @@ describe('mmmq migrate', () => {
     // The reservation, the announcement and the first batch pass.
     const fault = cluster.proxy(1).inject({ kind: 'dropAnswer' }, { skip: 3, times: Infinity });
     const killed = spawn(CLI, command);
-    await until(() => fault.hits > 0, 60_000);
+    await until(() => fault.hits > 0);
     await killed.end('SIGKILL');
     fault.end();
 

@@ -20,7 +20,6 @@ import { ScriptedCommand } from '../support/scripted-shell.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 
-jest.setTimeout(120_000);
 const newDirectory = temporaryDirectories();
 const opened: { close(): Promise<unknown> }[] = [];
 const keep = <Opened extends { close(): Promise<unknown> }>(each: Opened): Opened => (opened.push(each), each);

@@ -93,7 +93,7 @@ function drained(): Promise<void> {
     await setTimeout(100);
     const response = await fetch(`${await broker.adminUrl()}/admin/v1/dispatchers/bank`);
     return ((await response.json()) as { lag: number }).lag === 0;
-  }, WAIT_MS);
+  });
 }
 
 it(

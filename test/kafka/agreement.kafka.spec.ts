@@ -5,7 +5,7 @@ import type { KafkaDestination, KafkaOptions } from '../../src/kafka/settings/in
 import { KafkaCluster, type NewTopic } from '../kafka-cluster/index.js';
 import { outboxes } from '../support/outbox-fixture.js';
 import { until } from '../support/until.js';
-import { destinationOf, kafkaPaths, WAIT_TIMEOUT_MS, type KafkaPath } from './support/kafka-path.js';
+import { destinationOf, kafkaPaths, type KafkaPath } from './support/kafka-path.js';
 
 const CLIENT_ID = 'agreement';
 
@@ -95,7 +95,7 @@ describe('publisher, topic and database agree', () => {
       producer: { deliveryTimeoutMs: 1500, requestTimeoutMs: 1000 },
     });
     await cluster.stop(3);
-    await until(async () => (await cluster.partitionsOf('alone', 1))[0]?.isr.length === 1, WAIT_TIMEOUT_MS);
+    await until(async () => (await cluster.partitionsOf('alone', 1))[0]?.isr.length === 1);
     await path.append(...events());
     await path.waitForOutcome('REJECTED BROKER_UNAVAILABLE', EVENTS);
     await expectNothingRecorded(path);
@@ -204,7 +204,7 @@ describe('publisher, topic and database agree', () => {
   it('when a topic setting changes: nothing is sent until it is restored [K20]', async () => {
     const path = await pathTo({ name: 'changed', assignments: [[1, 2]], checkIntervalMs: 200 });
     await cluster.alterTopicConfig('changed', { 'cleanup.policy': 'compact' });
-    await until(() => path.publisher.readiness === 'ACTIVE_NOT_READY', WAIT_TIMEOUT_MS);
+    await until(() => path.publisher.readiness === 'ACTIVE_NOT_READY');
     await path.append(...events());
     expect(await path.probe()).toBe('REJECTED TOPIC_POLICY_MISMATCH');
     await expectNothingRecorded(path);

@@ -5,7 +5,6 @@ import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 
 const DAY_MS = 86_400_000;
-const WAIT_TIMEOUT_MS = 60_000;
 
 const { start, spawn } = brokerProcesses();
 const newDirectory = temporaryDirectories();
@@ -99,7 +98,7 @@ async function arrived(count: number): Promise<readonly JavaRecord[]> {
   await until(async () => {
     records = await readWithJava(cluster, topic);
     return numbers(records).length >= count;
-  }, WAIT_TIMEOUT_MS);
+  });
   return records;
 }
 

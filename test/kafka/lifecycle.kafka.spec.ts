@@ -5,7 +5,7 @@ import type { KafkaOptions } from '../../src/kafka/settings/index.js';
 import { API_KEYS, KafkaCluster } from '../kafka-cluster/index.js';
 import { outboxes, type OutboxFixture } from '../support/outbox-fixture.js';
 import { until } from '../support/until.js';
-import { destinationOf, kafkaPaths, WAIT_TIMEOUT_MS, type KafkaPath } from './support/kafka-path.js';
+import { destinationOf, kafkaPaths, type KafkaPath } from './support/kafka-path.js';
 
 const PARTITIONS = 4;
 const SCOPES = 20;
@@ -123,7 +123,7 @@ describe('an outage', () => {
     const path = await open({ topic: 'outage' });
     await path.deliver(...eventsOf(0, 1));
     await cluster.kill(1);
-    await until(() => path.publisher.readiness === 'ACTIVE_NOT_READY', WAIT_TIMEOUT_MS);
+    await until(() => path.publisher.readiness === 'ACTIVE_NOT_READY');
     await path.append(...eventsOf(1, 15));
     await waitForChecks(path, 5);
     expect(
@@ -177,7 +177,7 @@ async function waitForChecks(path: KafkaPath, count: number): Promise<void> {
     (path.publisher.describe()['topology'] as { readonly lastLookAt: unknown }).lastLookAt;
   for (let check = 0; check < count; check += 1) {
     const before = lastCheck();
-    await until(() => lastCheck() !== before, WAIT_TIMEOUT_MS);
+    await until(() => lastCheck() !== before);
   }
 }
 

@@ -97,7 +97,7 @@ describe('an application with KafkaModule and an outbox', () => {
     expect(best.kind).toBe('ACKNOWLEDGED');
     const stored = async (): Promise<number> =>
       (await client.query(`SELECT 1 FROM mmmq_outbox.outbox_delivery WHERE state = 'DELIVERY_RECORDED'`)).rows.length;
-    await until(async () => (await stored()) === 2, 30_000);
+    await until(async () => (await stored()) === 2);
 
     const records = await readWithJava(cluster, BINDING.topic);
     const reader = app.get(EventReader);

@@ -135,7 +135,7 @@ describe('chaos', () => {
       if (node === 2) cluster.pause(node);
       else await cluster.kill(node);
       const goal = acknowledged + RECORDS_PER_FAULT;
-      await until(() => acknowledged >= goal, 60_000);
+      await until(() => acknowledged >= goal);
       if (node === 2) cluster.resume(node);
       else await cluster.restart(node);
     }

@@ -61,7 +61,7 @@ describe('each record is acknowledged and stored once, in order,', () => {
     const real = await open('stopped', { requestTimeoutMs: 2500 });
     const count = await sendWhile(real, async () => {
       cluster.pause(2);
-      await until(async () => (await cluster.leaderOf('stopped', 0)) !== 2, 30_000);
+      await until(async () => (await cluster.leaderOf('stopped', 0)) !== 2);
     });
     cluster.resume(2);
     await real.send('last', 'behind it');
@@ -76,7 +76,7 @@ describe('too few in-sync replicas', () => {
     const real = await open('alone', { deliveryTimeoutMs: 8000 });
     await real.send('k', 'before');
     await cluster.stop(2);
-    await until(async () => (await cluster.partitionsOf('alone', 1))[0]?.isr.length === 1, 30_000);
+    await until(async () => (await cluster.partitionsOf('alone', 1))[0]?.isr.length === 1);
     expect(await real.send('k', 'refused')).toMatchObject({
       kind: 'REJECTED',
       stage: 'BROKER_ACK',

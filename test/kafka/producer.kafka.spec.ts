@@ -43,7 +43,7 @@ async function open(
 /** Waits until the producer has found its topic missing twice more, so that it has also refreshed its metadata. */
 function untilMissing({ retries }: RealProducer): Promise<void> {
   const from = retries.length;
-  return until(() => retries.slice(from).filter((failure) => failure === 'DESTINATION_MISSING').length >= 2, HANG_MS);
+  return until(() => retries.slice(from).filter((failure) => failure === 'DESTINATION_MISSING').length >= 2);
 }
 
 beforeAll(async () => {
@@ -207,7 +207,7 @@ describe('a stalled broker', () => {
     } finally {
       cluster.resume(cluster.nodeIds[0] as number);
     }
-    await until(() => real.sent[1]?.late !== undefined, HANG_MS);
+    await until(() => real.sent[1]?.late !== undefined);
     expect((await real.send('k', 'after')).kind).toBe('ACKNOWLEDGED');
     expect(await audit(cluster, 'still', real.sent)).toMatchObject({
       ...FAULTLESS,

@@ -6,7 +6,7 @@ import { recordingLogger } from '../support/disk-queue.js';
 import { provisioningDocument, SignedProvisioning } from '../support/signed-provisioning.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
-import { destinationOf, WAIT_TIMEOUT_MS } from './support/kafka-path.js';
+import { destinationOf } from './support/kafka-path.js';
 import { publicationOf, describeOutcome, QUICK_ATTESTATION } from './support/publisher-fixture.js';
 
 const newDirectory = temporaryDirectories();
@@ -93,7 +93,7 @@ describe('provisioning evidence for a real Kafka', () => {
     expect(describeOutcome(await opened.publish(PUBLICATION))).toBe('ACKNOWLEDGED signed-0@0');
 
     await cluster.alterTopicConfig('signed', { 'retention.ms': TWO_WEEKS_MS });
-    await until(() => opened.readiness === 'ACTIVE_NOT_READY', WAIT_TIMEOUT_MS);
+    await until(() => opened.readiness === 'ACTIVE_NOT_READY');
     expect(describeOutcome(await opened.publish(PUBLICATION))).toBe(
       'REJECTED TOPIC_POLICY_MISMATCH at METADATA, STOP_PROVIDER',
     );
@@ -102,7 +102,7 @@ describe('provisioning evidence for a real Kafka', () => {
     );
 
     await evidence.write(await describeCluster('signed'));
-    await until(() => opened.readiness === 'ACTIVE_READY', WAIT_TIMEOUT_MS);
+    await until(() => opened.readiness === 'ACTIVE_READY');
     expect(describeOutcome(await opened.publish(PUBLICATION))).toBe('ACKNOWLEDGED signed-0@1');
   });
 

@@ -10,7 +10,6 @@ import { until } from '../support/until.js';
 import { publicationOf } from './support/publisher-fixture.js';
 
 const RUNBOOKS = join(import.meta.dirname, '../../docs/runbooks');
-const WAIT_TIMEOUT_MS = 60_000;
 const WEEK_MS = 7 * 86_400_000;
 
 const newDirectory = temporaryDirectories();
@@ -89,9 +88,8 @@ async function open(destinations: readonly KafkaDestination[] = [destinationOf('
   return publisher;
 }
 
-const waitForLog = (text: string): Promise<void> =>
-  until(() => log.some((line) => line.includes(text)), WAIT_TIMEOUT_MS);
-const isReady = (): Promise<void> => until(() => publisher?.readiness === 'QUALIFICATION_READY', WAIT_TIMEOUT_MS);
+const waitForLog = (text: string): Promise<void> => until(() => log.some((line) => line.includes(text)));
+const isReady = (): Promise<void> => until(() => publisher?.readiness === 'QUALIFICATION_READY');
 
 /** Grants the operations listed in the runbook's `kafka-acls.sh --add` command. */
 async function grantFromRunbook(name: string, on: string): Promise<void> {
@@ -207,7 +205,7 @@ describe('the Kafka runbooks', () => {
     await put('ca', authority.certificate);
     await waitForLog('Kafka producer generation 4 is active (SECRETS_CHANGED)');
     const before = acknowledged.length;
-    await until(() => acknowledged.length > before + 10, WAIT_TIMEOUT_MS);
+    await until(() => acknowledged.length > before + 10);
     producers.areDone = true;
     await publishing;
     await cluster.replaceCertificate(1, {});

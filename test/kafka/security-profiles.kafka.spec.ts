@@ -13,7 +13,7 @@ import { temporaryDirectories } from '../support/temporary-directory.js';
 import { TokenServer } from '../support/token-server.js';
 import { until } from '../support/until.js';
 import { consumerApplications, problemsOf, waitUntil } from './support/consumer-applications.js';
-import { destinationOf, WAIT_TIMEOUT_MS } from './support/kafka-path.js';
+import { destinationOf } from './support/kafka-path.js';
 import { describeOutcome, publicationOf } from './support/publisher-fixture.js';
 
 const { SASL_SSL_SCRAM_SHA_256: SCRAM, SASL_SSL_PLAIN: PLAIN, SASL_SSL_OAUTHBEARER: OAUTH } = SecurityProfile;
@@ -190,7 +190,7 @@ describe('the security profile', () => {
     const renewed = await cluster.security.authority.issue({ commonName: 'renewed' });
     await cluster.users.allow('CN=renewed', PERMISSIONS, { topic });
     Object.assign(env, { CERT: renewed.certificate, KEY: renewed.key });
-    await until(() => publisher.load.generation === 2, WAIT_TIMEOUT_MS);
+    await until(() => publisher.load.generation === 2);
     await cluster.users.revoke('CN=shop', PERMISSIONS, { topic });
     expect(await publish(publisher)).toBe(`ACKNOWLEDGED ${topic}-0@0`);
   });
@@ -240,7 +240,7 @@ describe('the Kafka engine', () => {
     const engine = await openEngine(profile, credentials(), listener);
     const claims: Claim[] = [];
     await engine.join('d', ['t'], (claim) => claims.push(claim));
-    await until(() => claims.length > 0, WAIT_TIMEOUT_MS);
+    await until(() => claims.length > 0);
     const [claim] = claims as [Claim];
     expect(await claim.log.read(0, { maxCount: 1, maxBytes: 1 })).toEqual([{ offset: 0, payload: Buffer.from('a') }]);
     await claim.commit({ nextOffset: 1 });
@@ -268,7 +268,7 @@ describe('the Kafka engine', () => {
     expect((await stored.append([Buffer.from('a')])).failure?.message).toContain('TOPIC_AUTHORIZATION_FAILED');
     const renewed = await cluster.security.authority.issue({ commonName: 'renewed' });
     Object.assign(env, { CERT: renewed.certificate, KEY: renewed.key });
-    await until(async () => (await stored.append([Buffer.from('a')])).failure === undefined, WAIT_TIMEOUT_MS);
+    await until(async () => (await stored.append([Buffer.from('a')])).failure === undefined);
     expect(stored.nextOffset).toBe(1);
   });
 });
@@ -284,7 +284,7 @@ describe('OAUTHBEARER', () => {
       expect(await publish(publisher)).toBe(`ACKNOWLEDGED ${topic}-0@${count}`);
       count += 1;
       return tokens.requests.length >= goal;
-    }, WAIT_TIMEOUT_MS);
+    });
     expect(await cluster.countRecords(topic)).toBe(count);
     expect(publisher.load.generation).toBe(1);
   });
@@ -298,7 +298,7 @@ describe('OAUTHBEARER', () => {
       'TOKEN, expected an OAuth access token, observed the token endpoint returned HTTP 503',
     );
     tokens.reply = issuing(600);
-    await until(() => publisher.readiness === 'QUALIFICATION_READY', WAIT_TIMEOUT_MS);
+    await until(() => publisher.readiness === 'QUALIFICATION_READY');
     expect(await publish(publisher)).toBe(`ACKNOWLEDGED ${topic}-0@0`);
   });
 
@@ -340,7 +340,7 @@ mmmq:
 `;
     const broker = await start({ cwd: await newDirectory(), config, env });
     await (await broker.publish({ topic: 'order.created', content: 'x'.repeat(1000) })).arrayBuffer();
-    await until(async () => (await cluster.countRecords(topic)) === 1, WAIT_TIMEOUT_MS);
+    await until(async () => (await cluster.countRecords(topic)) === 1);
     expect(await (await fetch(`${broker.url}/health/kafka`)).text()).toContain('"compression":"lz4"');
     expect(await broker.end()).toMatchObject({ code: 0 });
   });

@@ -7,7 +7,7 @@ import type { KafkaDestination, KafkaOptions } from '../../src/kafka/settings/in
 import { KafkaCluster, readWithJava, type NewTopic } from '../kafka-cluster/index.js';
 import { recordingLogger } from '../support/disk-queue.js';
 import { until } from '../support/until.js';
-import { destinationOf, WAIT_TIMEOUT_MS } from './support/kafka-path.js';
+import { destinationOf } from './support/kafka-path.js';
 import { publicationOf, describeOutcome, QUICK_ATTESTATION } from './support/publisher-fixture.js';
 
 let cluster: KafkaCluster;
@@ -77,9 +77,9 @@ describe('the topics of a real Kafka', () => {
   it('stop the publisher when partitions are added, until it is reopened with the new count [K88]', async () => {
     await cluster.createTopic({ name: 'grown', partitions: 2 });
     const first = await open('grown', { partitions: 2 });
-    await until(() => first.readiness === 'ACTIVE_READY', WAIT_TIMEOUT_MS);
+    await until(() => first.readiness === 'ACTIVE_READY');
     await cluster.administer((admin) => admin.createPartitions({ topics: [{ name: 'grown', count: 3 }] }));
-    await until(() => first.readiness === 'ACTIVE_NOT_READY', WAIT_TIMEOUT_MS);
+    await until(() => first.readiness === 'ACTIVE_NOT_READY');
     const publication = publicationOf('e-1', { logicalDestinationId: 'things' });
     expect(describeOutcome(await first.publish(publication))).toBe(
       'REJECTED TOPIC_POLICY_MISMATCH at METADATA, STOP_PROVIDER',
@@ -89,7 +89,7 @@ describe('the topics of a real Kafka', () => {
     expect(await cluster.countRecords('grown')).toBe(0);
 
     const second = await open('grown', { partitions: 3 });
-    await until(() => second.readiness === 'ACTIVE_READY', WAIT_TIMEOUT_MS);
+    await until(() => second.readiness === 'ACTIVE_READY');
     expect((await second.publish(publication)).kind).toBe('ACKNOWLEDGED');
   });
 });
@@ -146,9 +146,9 @@ describe("a topic's policy", () => {
     const shrunk = await open('shrunk', {}, UNCHECKED);
     const deliver = async (): Promise<string> => JSON.stringify(await bridge(shrunk, { content: 'x'.repeat(5000) }));
     await cluster.alterTopicConfig('shrunk', { 'max.message.bytes': '1000' });
-    await until(async () => (await deliver()).includes('Kafka: REJECTED'), WAIT_TIMEOUT_MS);
+    await until(async () => (await deliver()).includes('Kafka: REJECTED'));
     expect(await deliver()).toMatch(/"kind":"improper".*TOPIC_POLICY_MISMATCH at BROKER_ACK.*MESSAGE_TOO_LARGE/);
     await cluster.alterTopicConfig('shrunk', { 'max.message.bytes': null });
-    await until(async () => (await deliver()) === '{"kind":"ack"}', WAIT_TIMEOUT_MS);
+    await until(async () => (await deliver()) === '{"kind":"ack"}');
   });
 });

@@ -7,7 +7,7 @@ import { KafkaPublisher } from '../../src/kafka/publisher/index.js';
 import { API_KEYS, findOldestInstallation, KafkaCluster, readWithJava } from '../kafka-cluster/index.js';
 import { recordingLogger } from '../support/disk-queue.js';
 import { until } from '../support/until.js';
-import { destinationOf, WAIT_TIMEOUT_MS } from './support/kafka-path.js';
+import { destinationOf } from './support/kafka-path.js';
 
 const ATTRIBUTES_AT = 21;
 const LARGE_BYTES = 900_000;
@@ -39,7 +39,7 @@ describe.each([
       },
       { logger: recordingLogger().logger },
     );
-    await until(() => publisher.readiness === 'QUALIFICATION_READY', WAIT_TIMEOUT_MS);
+    await until(() => publisher.readiness === 'QUALIFICATION_READY');
     const destination = publisher.destinationNamed('things');
     if (destination === undefined) throw new Error('no destination');
     return async (values) => {

@@ -12,6 +12,8 @@ const COPIED = /^(src|test|config|docs|package\.json|jest\.config\.mjs|tsconfig.
 const SWEEP_BUILD = 'test/crash/dist';
 const SWEEP_MAIN = `${SWEEP_BUILD}/test/crash/main.js`;
 const SWEEP_RESULT = 'sweep.json';
+/** Many mutants are caught by a wait that never ends, and each would cost the usual limit. */
+const WAIT_LIMIT_MS = 45_000;
 /** A single file has no package.json that could make it an ES module. */
 const COMPILER_OPTIONS = {
   ...JSON.parse(readFileSync(join(ROOT_DIR, 'tsconfig.json'), 'utf8')).compilerOptions,
@@ -121,6 +123,7 @@ export class Workspace {
   ): Promise<Outcome | 'ended'> {
     const child = spawn(node, args, {
       cwd: this.dir,
+      env: { MMMQ_TEST_WAIT_MS: String(WAIT_LIMIT_MS), ...process.env },
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });

@@ -9,8 +9,6 @@ import { until } from '../support/until.js';
 
 /** `MMMQ_OUTBOX_EVENTS=20000 npm run jest -- test/outbox/stress` for a longer run. */
 const EVENTS = Number(process.env['MMMQ_OUTBOX_EVENTS'] ?? 2000);
-/** Generous, for a busy machine. */
-const DRAINED_WITHIN_MS = 100_000;
 const OPTIONS: RelayOptions = { pollIntervalMs: 5, triageIntervalMs: 20 };
 
 const newOutbox = outboxes();
@@ -45,7 +43,7 @@ async function drained(outbox: OutboxFixture): Promise<void> {
   await until(async () => {
     const { rows } = await client.query(`SELECT FROM outbox_delivery WHERE state <> 'DELIVERY_RECORDED' LIMIT 1`);
     return rows.length === 0;
-  }, DRAINED_WITHIN_MS);
+  });
 }
 
 /** Checks that each scope was published in order. Also catches a duplicate after an expired claim. */

@@ -8,7 +8,7 @@ import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { untilTrue } from '../support/until.js';
 import { link } from './installed-package.js';
-import { COMMAND_TIMEOUT_MS, INSTALL_TIMEOUT_MS } from './nest-application.js';
+import { INSTALL_TIMEOUT_MS } from './nest-application.js';
 import { NEST, run, TARBALL, TutorialPage } from './tutorial-page.js';
 
 const PATH = 'docs/start/broker-tutorial.md';
@@ -48,7 +48,7 @@ it(
     const broker = start(NEST, { cwd, arguments: [...page.argumentsAfter('npx nest'), '--no-shell'] });
     try {
       // The Nest CLI checks the types first.
-      await broker.printed(/Nest application successfully started/, COMMAND_TIMEOUT_MS);
+      await broker.printed(/Nest application successfully started/);
       const isListening = () => fetch(`http://127.0.0.1:${ports[8080]}`).then(Boolean, () => false);
       await untilTrue(isListening);
       const response = await run(cwd, 'sh', '-c', ['curl', ...page.argumentsAfter('curl')].join(' '));

@@ -1,4 +1,4 @@
-import { afterAll, expect, it, jest } from '@jest/globals';
+import { afterAll, expect, it } from '@jest/globals';
 import { Client } from 'pg';
 import { PostgresServer } from '../support/postgres-server.js';
 import { shops } from '../support/shop.js';
@@ -7,7 +7,6 @@ const MAIL = 'queues/detail?queue=mail';
 const server = await PostgresServer.start();
 afterAll(() => server.stop());
 const { shop, run, openConsole } = shops();
-jest.setTimeout(120_000);
 
 async function query(url: string, text: string) {
   const client = new Client(url);

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { chown, mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { describe, expect, it, jest } from '@jest/globals';
+import { describe, expect, it } from '@jest/globals';
 import { DataDirectoryLock, NodeFileSystem } from '../../src/common/file-system/index.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { mmmq } from '../support/recording-terminal.js';
@@ -18,7 +18,6 @@ const { shop, eventsShop, follow, run, openConsole } = shops();
 const start = nodeProcesses();
 const describeAsRoot = process.getuid?.() === 0 ? describe : describe.skip;
 const describeOnLinux = process.platform === 'linux' ? describe : describe.skip;
-jest.setTimeout(180_000);
 
 const signatureIn = (dir: string) => readFileSync(join(dir, '.mmmq.lock'), 'utf8');
 const isHeldBy = (dir: string, { pid }: { pid: number }) => signatureIn(dir).startsWith(`${pid} queues`);
@@ -67,9 +66,9 @@ describe.each(['only queues', 'LocalModule', 'BrokerModule'])('mmmq console on a
     const { call, program } = await openConsole([dir]);
     const stop = keepCalling(() => call(MAIL));
     for (const signal of ['SIGTERM', 'SIGKILL', 'SIGTERM'] as const) {
-      await until(() => isHeldBy(dir, program), 60_000);
+      await until(() => isHeldBy(dir, program));
       const application = await shop({ kind, dir });
-      await until(async () => (await call(MAIL))['workers'] === 1, 60_000);
+      await until(async () => (await call(MAIL))['workers'] === 1);
       expect(Number.parseInt(signatureIn(dir), 10)).toBe(application.pid);
       await application.end(signal);
     }
@@ -85,7 +84,7 @@ describe('mmmq console on a stopped application', () => {
     const { call, program } = await openConsole([dir]);
     for (const route of [MAIL, 'overview', 'queues/jobs?queue=mail']) {
       expect(await call(route)).toMatchObject({ status: 200 });
-      await until(() => !isHeldBy(dir, program), 60_000);
+      await until(() => !isHeldBy(dir, program));
     }
     expect(await run(['verify', dir])).toMatchObject({ code: 0 });
     await program.end();
@@ -98,9 +97,9 @@ describe('mmmq console on a stopped application', () => {
       const dir = await stoppedShop();
       const { call, program } = await openConsole([dir]);
       const stop = keepCalling(() => call(MAIL));
-      await until(() => isHeldBy(dir, program), 60_000);
+      await until(() => isHeldBy(dir, program));
       program.kill('SIGTSTP');
-      await until(() => isSuspended(program), 60_000);
+      await until(() => isSuspended(program));
       await shop({ kind: 'LocalModule', dir });
       program.kill('SIGCONT');
       await stop();
@@ -196,9 +195,9 @@ describeOnLinux('a command that follows a stopped application', () => {
     await run(['publish', 'news', '"before"', '--dir', dir]);
     const tail = follow(['tail', 'news', '--dir', dir]);
     await tail.printed(/before/);
-    await until(() => isHeldBy(dir, tail), 60_000);
+    await until(() => isHeldBy(dir, tail));
     tail.kill('SIGTSTP');
-    await until(() => isSuspended(tail), 60_000);
+    await until(() => isSuspended(tail));
     const published = await run(['publish', 'news', '"after"', '--dir', dir]).finally(() => tail.kill('SIGCONT'));
     expect(published).toMatchObject({ code: 0, errors: '' });
     await tail.printed(/after/);
@@ -211,7 +210,7 @@ describeOnLinux('a command on an application that does not respond', () => {
     const application = await eventsShop({ dir });
     application.kill('SIGSTOP');
     const command = follow(['topics', 'list', '--dir', dir]);
-    await until(() => command.errors !== '', 60_000).finally(() => application.kill('SIGCONT'));
+    await until(() => command.errors !== '').finally(() => application.kill('SIGCONT'));
     expect(await command.ended()).toEqual(CLEAN);
     expect(command.errors).toMatch(
       new RegExp(`^mmmq: waiting for process ${application.pid}, .* may be busy\nNo topics`),

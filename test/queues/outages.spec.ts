@@ -7,7 +7,7 @@ import { ErrorCode } from '../../src/core/index.js';
 import { Gate } from '../support/gate.js';
 import { LimitedFileSystem } from '../support/limited-file-system.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { until } from '../support/until.js';
+import { BEFORE_TIMEOUT_MS, until } from '../support/until.js';
 
 /* Unmodified BullMQ on a directory, while the disk, the event loop or the clock misbehaves. */
 
@@ -326,7 +326,7 @@ it('a paused worker waits for the disk for longer than a closing one', async () 
   const pausing = paused.pause();
   await closing.close();
   before = {};
-  await until(() => seen.completed.length + seen.trouble.length === 3);
+  await until(() => seen.completed.length + seen.trouble.length === 3, BEFORE_TIMEOUT_MS);
   await pausing;
   expect([seen.completed.toSorted(), seen.trouble]).toEqual([['progress', 'result'], ['thrown']]);
 }, 120_000);

@@ -28,8 +28,6 @@ const newProcess = nodeProcesses();
 const { keep, queueOn } = directoryQueues();
 afterEach(() => void jest.restoreAllMocks());
 
-const eventually = (condition: () => boolean | Promise<boolean>) => until(condition, 60_000);
-
 interface Options {
   readonly entry?: string;
   readonly works?: boolean;
@@ -51,7 +49,7 @@ async function application() {
     readFileSync(history, 'utf8')
       .split('\n')
       .filter((line) => pattern.test(line));
-  const seen = (pattern: RegExp, count = 1) => eventually(() => lines(pattern).length >= count);
+  const seen = (pattern: RegExp, count = 1) => until(() => lines(pattern).length >= count);
   const launch = (name: string, { nodeArguments = [], env = {}, ...options }: Options = {}) => {
     const commandFile = join(parent, `${name}.command`);
     const input = JSON.stringify({ dir, history, name, commandFile, entry: ESM, ...options });
@@ -87,7 +85,7 @@ async function application() {
     const job = await (await client('witness')).add('witness', {});
     await witness.getNextJob('token');
     for (const worker of [checker, witness]) await keep(worker).startStalledCheckTimer();
-    await eventually(async () => (await job.getState()) === 'waiting');
+    await until(async () => (await job.getState()) === 'waiting');
     await Promise.all([checker.close(true), witness.close(true)]);
   };
   const owner = (): number => Number.parseInt(readFileSync(join(dir, '.mmmq.lock'), 'utf8'), 10);
@@ -96,7 +94,7 @@ async function application() {
   return { dir, lines, seen, launch, start, client, outlastLock, owner, file, create };
 }
 
-const completed = (queue: Queue, count: number) => eventually(async () => (await queue.getCompletedCount()) === count);
+const completed = (queue: Queue, count: number) => until(async () => (await queue.getCompletedCount()) === count);
 
 describe.each([
   ['ES modules', ESM],
@@ -149,7 +147,7 @@ describe.each(['before', 'after'])("a job that the owner's process has taken %s 
   it('stalls if the process runs and does not renew its lock', async () => {
     const worker = { lockDuration: 1_000, skipLockRenewal: true };
     const { app, web, id } = await running(worker, (file) => ({ holdUntil: file('never') }));
-    await eventually(async () => (await web.getJobState(id)) === 'waiting');
+    await until(async () => (await web.getJobState(id)) === 'waiting');
     expect(app.lines(/thread/)).toEqual(['a thread started']);
   });
 
@@ -194,7 +192,7 @@ describe("the owner's thread", () => {
       let hasEnded = false;
       void program.ended().then(() => (hasEnded = true));
       await program.run('work');
-      await eventually(() => hasEnded || hasFailed());
+      await until(() => hasEnded || hasFailed());
     }
     await added;
     await completed(web, 2);
@@ -219,9 +217,9 @@ describe("the owner's thread", () => {
     await mkdir(join(app.dir, '.mmmq.reserve'), { recursive: true });
     const owner = await app.start('a');
     const notices = (): number => owner.errors.split('[mmmq] cannot reserve disk space').length - 1;
-    await eventually(() => notices() === 1);
+    await until(() => notices() === 1);
     await app.client();
-    await eventually(() => notices() === 2);
+    await until(() => notices() === 2);
   });
 
   it('does not keep a process alive that has closed nothing', async () => {
@@ -258,7 +256,7 @@ describe("the owner's thread", () => {
       await Promise.all([web.add('job', {}), owner.run('add', 'job')]);
     }
     expect(await web.count()).toBe(6);
-    await eventually(() => owner.errors.includes('uses its main thread'));
+    await until(() => owner.errors.includes('uses its main thread'));
     expect(owner.errors.match(/the thread of the job queues in .* has failed/g)).toHaveLength(3);
     expect(app.lines(/a thread started|error/)).toHaveLength(3);
   });
@@ -351,7 +349,7 @@ describe("the owner's thread", () => {
     const app = await application();
     const [first, second] = [await app.start('a'), await app.start('b')];
     await first.run('stopServing');
-    await eventually(() => app.owner() === second.pid);
+    await until(() => app.owner() === second.pid);
     expect(await first.run('add', 'job')).toBe('1');
   });
 });
@@ -407,7 +405,7 @@ describe('LocalModule', () => {
     await completed(web, 1);
 
     await owner.run('block', 2_000);
-    await eventually(() => /was blocked or paused for \d+ ms, and the other processes/.test(owner.errors));
+    await until(() => /was blocked or paused for \d+ ms, and the other processes/.test(owner.errors));
 
     await owner.run('stopBroker');
     await app.seen(/a thread started/, 2);
@@ -460,7 +458,7 @@ describe('an owner of the release 980e7da0 and a new one', () => {
       await next.run('add', name);
       const job = await worker.getNextJob(name);
       await (end === 'kill' ? owner.end('SIGKILL') : owner.run('close'));
-      await eventually(() => app.owner() === next.pid);
+      await until(() => app.owner() === next.pid);
       if (entry === ESM) await app.seen(new RegExp(`${name} thread started`));
       await job.moveToCompleted('done', name, false);
       owner = next;
@@ -525,7 +523,7 @@ describe('a process that cannot hold the store', () => {
     const worker = keep(new Worker('mail', async () => undefined, { connection: mmmqConnection({ dir: app.dir }) }));
     await worker.on('error', (error) => errors.push(error)).waitUntilReady();
     await first.end('SIGKILL');
-    await eventually(() => errors.some(({ message }) => message === refusal.message));
+    await until(() => errors.some(({ message }) => message === refusal.message));
     for (let n = 0; n < 2; n += 1) await expect(queue.add('refused', {})).rejects.toMatchObject(expected);
     expect(open).toHaveBeenCalledTimes(1);
     await (await app.start('second', { lockWaitMs: 0 })).run('add', 'job');
@@ -544,10 +542,10 @@ describe('an owner that is still reading its log', () => {
       return open(...args);
     });
     queueOn(app.dir);
-    await eventually(() => finish !== undefined);
+    await until(() => finish !== undefined);
     const web = app.launch('web', { lockWaitMs: 0 });
     const added = web.run('add', 'job');
-    await eventually(() => web.errors !== '').finally(finish);
+    await until(() => web.errors !== '').finally(finish);
     expect(await added).toBe('1');
     expect(web.errors).toMatch(new RegExp(`^[^\n]*process ${process.pid} owns .* still reading its jobs\n$`));
   });
@@ -563,7 +561,7 @@ describe('an owner that is still reading its log', () => {
       readFrames(socket, () => (greetings.mock.calls.length > 0 ? socket.destroy() : greetings()));
     });
     const web = app.launch('web', { lockWaitMs: 0 });
-    await eventually(() => greetings.mock.calls.length > 0).finally(() => listener.close());
+    await until(() => greetings.mock.calls.length > 0).finally(() => listener.close());
     expect(await web.run('add', 'job')).toBe('1');
   });
 
@@ -575,7 +573,7 @@ describe('an owner that is still reading its log', () => {
     const settled = jest.fn();
     const call = remote.client({ limits: DEFAULT_LIMITS })('drain', 'bull:mail', false);
     call.then(settled, settled);
-    await eventually(() => sends > 20 || settled.mock.calls.length > 0);
+    await until(() => sends > 20 || settled.mock.calls.length > 0);
     expect(settled).not.toHaveBeenCalled();
     isOpening = false;
     await expect(call).rejects.toThrow('given up after 20 ms');
@@ -586,7 +584,7 @@ it('keeps deferIndexSync when the store moves to its thread', async () => {
   const app = await application();
   await app.start('a', { deferIndexSync: true });
   const queue = await app.client();
-  await eventually(async () => {
+  await until(async () => {
     await queue.add('job', {});
     return existsSync(join(app.dir, '@queues/checkpoints/mmmq.open-index.checkpoint'));
   });

@@ -18,10 +18,7 @@ const newDirectory = temporaryDirectories();
 const newProcess = nodeProcesses();
 const { keep, queueOn, waitingIn } = directoryQueues();
 const describeAsRoot = process.getuid?.() === 0 ? describe : describe.skip;
-jest.setTimeout(180_000);
 afterEach(() => void jest.restoreAllMocks());
-
-const eventually = (condition: () => boolean | Promise<boolean>) => until(condition, 60_000);
 
 /** The processes of one application. They write what they do to one history file. */
 async function application(dirName = 'data') {
@@ -47,12 +44,12 @@ async function application(dirName = 'data') {
       lines('ran')
         .slice(before)
         .filter((line) => line.endsWith(` ${name}`)).length >= 5;
-    await eventually(() => names.every(hasRun));
+    await until(() => names.every(hasRun));
   };
   /** Call it when the producers have ended and a worker is left. Only jobs of a killed worker may run again. */
   const expectEachJobOnce = async (...killed: string[]): Promise<void> => {
     const queue = queueOn(dir, 'mail', 60_000);
-    await eventually(async () => (await queue.getJobCountByTypes('waiting', 'active')) === 0);
+    await until(async () => (await queue.getJobCountByTypes('waiting', 'active')) === 0);
     const completed = (await queue.getCompleted()).map(({ data }) => data as string);
     await queue.close();
     expect(lines('error')).toEqual([]);
@@ -110,13 +107,13 @@ describe('several processes on one directory', () => {
     const holds = join(app.parent, 'release');
     const owner = await app.start('web', WEB);
     await Promise.all(['a', 'b'].map((name) => app.start(name, { works: true, holds })));
-    await eventually(() => app.lines('ran').length === 8);
+    await until(() => app.lines('ran').length === 8);
     await owner.end(signal);
     await app.start('c', WORKER);
     const queue = queueOn(app.dir, 'mail', 60_000);
     // A worker checks for stalled jobs when it starts, and would take them first.
     await queue.add('job', 'later');
-    await eventually(() => app.lines('ran').includes('later c'));
+    await until(() => app.lines('ran').includes('later c'));
     await writeFile(holds, '');
     await app.expectEachJobOnce();
   });
@@ -162,7 +159,7 @@ describe('several processes on one directory', () => {
     const app = await application(join('a'.repeat(120), 'b'.repeat(120)));
     await app.start('a', WORKER);
     await queueOn(app.dir).add('job', 'first');
-    await eventually(() => app.lines('ran').includes('first a'));
+    await until(() => app.lines('ran').includes('first a'));
   });
 
   it('say which paused owner they wait for, and go on when it resumes', async () => {
@@ -174,7 +171,7 @@ describe('several processes on one directory', () => {
     await expect(queueOn(app.dir).add('job', 'late')).rejects.toThrow(
       new RegExp(`process ${owner.pid} .*does not respond.*lockWaitMs`),
     );
-    await eventually(() => web.errors.includes(`waiting for process ${owner.pid}, which owns the job queues`));
+    await until(() => web.errors.includes(`waiting for process ${owner.pid}, which owns the job queues`));
     owner.kill('SIGCONT');
     await app.progressOf('a');
     await web.end();
@@ -208,7 +205,7 @@ describe('several processes on one directory', () => {
     worker.on('error', (error) => errors.push(error));
     await removeInUse(app.dir);
     await owner.end('SIGKILL');
-    await eventually(() => errors.join().includes('the directory was removed while in use'));
+    await until(() => errors.join().includes('the directory was removed while in use'));
     expect(existsSync(app.dir)).toBe(false);
   });
 
@@ -218,7 +215,7 @@ describe('several processes on one directory', () => {
     await removeInUse(join(app.dir, '.mmmq.sockets'));
     jest.spyOn(console, 'warn').mockReturnValue();
     await queueOn(app.dir, 'mail', 60_000).add('job', 'first');
-    await eventually(() => app.lines('ran').includes('first a'));
+    await until(() => app.lines('ran').includes('first a'));
   });
 });
 
@@ -233,7 +230,7 @@ describe('a process with serve: false', () => {
     });
     await app.start('a', WORKER);
     await queue.add('job', 'later');
-    await eventually(() => app.lines('ran').includes('later a'));
+    await until(() => app.lines('ran').includes('later a'));
   });
 
   it('waits for the next owner instead of taking over', async () => {
@@ -241,7 +238,7 @@ describe('a process with serve: false', () => {
     const first = await app.start('a', WORKER);
     const web = await app.start('web', { ...WEB, serve: false });
     await first.end();
-    await eventually(() => web.errors.includes('no process serves'));
+    await until(() => web.errors.includes('no process serves'));
     const second = await app.start('b', WORKER);
     await app.progressOf('b');
     expect(app.owner()).toBe(second.pid);
@@ -269,7 +266,7 @@ describe('a broker in one of the processes', () => {
     expect((await readdir(app.dir)).filter((name) => /queues|socket/.test(name))).toEqual([]);
     await app.start('a', WORKER);
     await queueOn(app.dir, 'mail', 60_000).add('job', 'first');
-    await eventually(() => app.lines('ran').includes('first a'));
+    await until(() => app.lines('ran').includes('first a'));
     expect(app.owner()).toBe(program.pid);
   });
 
@@ -293,9 +290,9 @@ describe('a broker in one of the processes', () => {
     await app.start('a', WORKER);
     const start = ['start', '--data-dir', app.dir, '--port', '0'];
     const broker = newProcess(resolve('dist/cli/main.js'), { cwd: app.parent, arguments: start });
-    await eventually(() => app.owner() === broker.pid);
+    await until(() => app.owner() === broker.pid);
     await queueOn(app.dir, 'mail', 60_000).add('job', 'first');
-    await eventually(() => app.lines('ran').includes('first a'));
+    await until(() => app.lines('ran').includes('first a'));
   });
 
   it('points a second instance with LocalModule to the option shared', async () => {
@@ -332,7 +329,7 @@ describeAsRoot('a script that runs as root', () => {
     await script.add('job', 'from-root');
     await script.close();
     await app.start('worker', { works: true, uid: NOBODY });
-    await eventually(() => app.lines('ran').includes('from-root worker'));
+    await until(() => app.lines('ran').includes('from-root worker'));
   });
 });
 

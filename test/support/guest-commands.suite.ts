@@ -12,7 +12,7 @@ export function untilProblems(call: (route: string) => Promise<Record<string, un
   return until(async () => {
     const { problems } = (await call('overview')) as { problems: { kind: string }[] };
     return String(problems.map(({ kind }) => kind).sort()) === String(kinds);
-  }, 60_000);
+  });
 }
 
 /** What `mmmq console` and the commands do with an application's events, on every store. */
@@ -78,7 +78,7 @@ export function describeGuestCommands(tools: ReturnType<typeof shops>, newTarget
       suggested.split(' ').map((word) => word.replaceAll("'", '')),
       env,
     );
-    await until(() => waiting.errors.includes('the application is not running'), 60_000);
+    await until(() => waiting.errors.includes('the application is not running'));
     const restarted = await eventsShop(place);
     await Promise.all([restarted.printed(/mailed 1/), restarted.printed(/mailed 8/)]);
     expect(await waiting.ended()).toEqual(CLEAN);

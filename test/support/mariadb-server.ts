@@ -6,7 +6,6 @@ import { promisify } from 'node:util';
 import { freePort } from './free-port.js';
 import { until } from './until.js';
 
-const HANG_MS = 60_000;
 /** Debian installs the server outside a user's `PATH`. */
 const env = { ...process.env, PATH: `${process.env['PATH']}${delimiter}/usr/sbin` };
 
@@ -36,7 +35,7 @@ export async function startMariaDb(directory: string): Promise<{ url: string; cl
   let log = '';
   server.stderr.on('data', (text) => (log += text));
   const isReady = () => log.includes('ready for connections');
-  await until(() => isReady() || server.exitCode !== null, HANG_MS).catch(close);
+  await until(() => isReady() || server.exitCode !== null).catch(close);
   if (!isReady()) throw new Error(`mariadbd did not start: ${log}`);
   return { url: `mysql://root@127.0.0.1:${port}/information_schema`, close };
 }

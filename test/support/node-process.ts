@@ -3,9 +3,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import type { Readable } from 'node:stream';
 import { afterEach } from '@jest/globals';
-
-/** Timeout for expected output. */
-const OUTPUT_TIMEOUT_MS = 30_000;
+import { WAIT_LIMIT_MS } from './until.js';
 
 export interface NodeProcessOptions {
   readonly cwd: string;
@@ -64,7 +62,7 @@ export class NodeProcess {
    * Waits until stdout matches the pattern.
    * @throws {Error} if the program exits or times out first
    */
-  async printed(pattern: RegExp, timeoutMs = OUTPUT_TIMEOUT_MS): Promise<RegExpExecArray> {
+  async printed(pattern: RegExp, timeoutMs = WAIT_LIMIT_MS): Promise<RegExpExecArray> {
     const giveUpAt = performance.now() + timeoutMs;
     const deadline = setTimeout(() => this.changed(() => undefined), timeoutMs + 1);
     try {

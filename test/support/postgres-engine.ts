@@ -8,9 +8,9 @@ export function newSchemaName(): string {
   return `mmmq_${randomUUID().replaceAll('-', '')}`;
 }
 
-/** The defaults, with timeouts that a busy machine does not reach. */
+/** The defaults, with timeouts that a busy machine does not reach. No wait of a test outlasts the lease. */
 export function postgresOptions(url: string, schema: string, given: Partial<PostgresOptions> = {}): PostgresOptions {
-  return { url, schema, maxConnections: 5, timeoutMs: 30_000, leaseMs: 60_000, pollIntervalMs: 10, ...given };
+  return { url, schema, maxConnections: 5, timeoutMs: 30_000, leaseMs: 300_000, pollIntervalMs: 10, ...given };
 }
 
 /** @param logged receives the engine's log lines */

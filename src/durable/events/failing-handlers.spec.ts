@@ -73,7 +73,7 @@ describe('a failing durable handler', () => {
     const waiting = 2_100;
     const emitter = await start({ defaults: '0.7' }, new TestingClock());
     for (let id = 0; id < waiting; id += 1) emitter.emit('mail', id);
-    await until(() => failures.length === waiting, PATIENTLY.timeoutMs);
+    await until(() => failures.length === waiting);
     const sent: unknown[] = [];
     handle = (id) => sent.push(id);
     emitter.emit('mail', 'healthy');

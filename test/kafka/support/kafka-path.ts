@@ -113,7 +113,7 @@ export class KafkaPath {
   async waitForOutcome(summary: string, eventIds: readonly string[]): Promise<string> {
     const found = (): string | undefined => eventIds.find((eventId) => this.outcomesOf(eventId).includes(summary));
     try {
-      await until(() => found() !== undefined, WAIT_TIMEOUT_MS);
+      await until(() => found() !== undefined);
     } catch (cause) {
       throw new Error(
         `no event had the outcome ${summary}: ${JSON.stringify(eventIds.map((eventId) => this.outcomesOf(eventId)))}`,

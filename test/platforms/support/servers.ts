@@ -8,7 +8,7 @@ export interface Server {
   /** Its stdout and stderr so far. */
   readonly output: () => string;
   readonly exitCode: Promise<number | null>;
-  /** @throws {Error} with its output, if it exits or two minutes pass before the condition holds */
+  /** @throws {Error} with its output, if it exits or the wait times out before the condition holds */
   ready(condition: () => boolean | Promise<boolean>): Promise<void>;
 }
 
@@ -30,7 +30,7 @@ export function servers(): (command: readonly string[]) => Server {
       output: () => output,
       exitCode,
       async ready(condition) {
-        const isInTime = await until(() => !isRunning() || condition(), 120_000).then(
+        const isInTime = await until(() => !isRunning() || condition()).then(
           () => true,
           () => false,
         );

@@ -57,7 +57,7 @@ export function largeRequestTests(newPlace: () => Promise<Place>, { keep }: Retu
       keep(new Worker('mail', echo, { ...on(at(n)), concurrency: 2, lockDuration: 120_000 })).on('error', (error) =>
         errors.push(error),
       );
-    await until(async () => !isAlive() || (await queues[0].getCompletedCount()) === 8, 120_000);
+    await until(async () => !isAlive() || (await queues[0].getCompletedCount()) === 8);
     expect([ran.toSorted(), errors, isAlive()]).toEqual([ids.toSorted(), [], true]);
 
     let results = 0;
@@ -65,7 +65,7 @@ export function largeRequestTests(newPlace: () => Promise<Place>, { keep }: Retu
       results += Number(returnvalue === large);
     });
     // A queue keeps 64 MiB of events.
-    await until(() => results >= 6, 60_000);
+    await until(() => results >= 6);
   });
 
   it('reads long logs and the large results of children in pages', async () => {
@@ -75,7 +75,7 @@ export function largeRequestTests(newPlace: () => Promise<Place>, { keep }: Retu
     const { job } = await keep(new FlowProducer(on(at(0)))).add({ name: 'parent', queueName: 'mail', children });
     keep(new Worker('children', async ({ data }) => textOf(MIB, data), on(at(0))));
     for (let n = 0; n < 20; n += 1) await job.log(textOf(MIB, n));
-    await until(async () => (await queue.getWaitingCount()) === 1, 60_000);
+    await until(async () => (await queue.getWaitingCount()) === 1);
 
     const numbers = (texts: string[]): number[] => texts.map((text) => Number.parseInt(text, 10));
     const all = times(20, (n) => n);

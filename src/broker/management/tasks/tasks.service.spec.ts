@@ -261,7 +261,11 @@ describe('a redrive', () => {
 
   it('follows a run-time dispatcher through a restart and a change, and ends with its removal', async () => {
     const put = (path: string) =>
-      dispatchers().put('orders', { host: consumer.url + path, patterns: ['a'], backoff: { initialMs: 60_000 } });
+      dispatchers().put('orders', {
+        host: consumer.url + path,
+        patterns: ['a'],
+        backoff: { initialMs: 600_000, maxMs: 600_000 },
+      });
     await start([]);
     await put('/old');
     await broker.addLetters(2);
