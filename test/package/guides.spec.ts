@@ -117,7 +117,7 @@ describe('the first example of a page', () => {
   it('works in the guide to configuration, with a web server and a worker', async () => {
     const [cwd, STORE] = [await newDirectory(), await newDirectory()];
     const web = start(programOf(CONFIGURATION), { cwd, env: { STORE, ROLE: 'web' } });
-    await web.printed(/^published order 7$/m);
+    await web.printed(/^emitted order 7$/m);
     await web.end();
     expect(web.output).not.toContain('mailing');
     // It handles the web server's order, and its own.
