@@ -186,7 +186,7 @@ export const LANES = {
   package: {
     include: ['test/package/', 'test/deploy/', 'test/examples/', 'test/bench/', RELEASED_TYPES],
     builds: ['package', 'examples', 'postgres', 'bench'],
-    needs: ['postgres'],
+    needs: ['postgres', 'tarball'],
   },
   kafka: {
     include: [KAFKA_SPECS, 'test/kafka-cluster/'],

@@ -33,10 +33,12 @@ interface Manifest {
 }
 
 /**
- * Packs the package as npm does for a release.
+ * Packs the package as npm does for a release, unless the lane has done so for all its specs.
  * @returns the path of the tarball
  */
 export async function pack(dir: string): Promise<string> {
+  const ofLane = process.env['MMMQ_TEST_TARBALL'];
+  if (ofLane !== undefined) return ofLane;
   if (!existsSync(join(REPOSITORY, 'dist/index.js'))) throw new Error('dist is missing: run "npm run build"');
   const { stdout } = await run(
     'npm',

@@ -22,7 +22,7 @@ export interface Applications {
 export function applications(): Applications {
   const newDirectory = temporaryDirectories();
   let packed: Promise<string> | undefined;
-  const tarball = async () => process.env['MMMQ_TEST_TARBALL'] ?? (packed ??= newDirectory().then(pack));
+  const tarball = () => (packed ??= newDirectory().then(pack));
 
   async function empty(files: Files = {}): Promise<string> {
     const dir = await newDirectory();
