@@ -4,6 +4,7 @@ import { expect, it } from '@jest/globals';
 import { releasedSource } from '../queues/support/released-source.js';
 import type { nodeProcesses } from '../support/node-process.js';
 import { type ProcessOptions, sharedApplication } from '../support/shared-application.js';
+import { oneInGate } from '../support/sweep-budget.js';
 
 /** The kinds of process that use a directory. Of two, the one with the higher rank owns it, or else the earlier one. */
 const ROLES = {
@@ -39,14 +40,14 @@ interface Side {
   readonly root: string;
 }
 
-/** Declares two tests for each pair, one for each order of their starts. Today's side needs a build. */
+/** Declares a test for each pair and each order of their starts. Today's side needs a build. */
 export function itSharesADirectory(
   commit: string,
   pairs: readonly Pair[],
   run: Run,
   newDirectory: () => Promise<string>,
 ): void {
-  const cases = pairs.flatMap((pair) => ['released', 'today'].map((first) => [...pair, first] as const));
+  const cases = pairs.flatMap((pair) => oneInGate(['released', 'today']).map((first) => [...pair, first] as const));
 
   it.each(cases)("lose nothing as a released %s and today's %s when the owner is killed (%s first)", async (...row) => {
     const [releasedRole, todayRole, firstName] = row;

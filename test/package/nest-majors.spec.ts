@@ -199,7 +199,7 @@ describe.each(MAJORS)('an application from "nest new" of Nest %i', (major) => {
       );
     });
   else
-    describe.each(['commonjs', 'module'] as const)('with @nestjs/bullmq, as %s', (type) => {
+    describe.each(oneInGate(['commonjs', 'module'] as const))('with @nestjs/bullmq, as %s', (type) => {
       let queues: NestApplication;
 
       beforeAll(async () => {
