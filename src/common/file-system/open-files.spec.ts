@@ -5,9 +5,19 @@ import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { FaultyFileSystem } from '../../../test/support/faulty-file-system.js';
 import { Gate } from '../../../test/support/gate.js';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
-import { OpenFiles, OpenMode } from './index.js';
+import { maxIdleFilesUnder, OpenFiles, OpenMode } from './index.js';
 
 const newDirectory = temporaryDirectories();
+
+it.each([
+  [undefined, 512],
+  [256, 32],
+  [1024, 512],
+  [16_384, 2048],
+  [1_048_576, 4096],
+])('an open-file limit of %s allows %i idle files', (limit, idleFiles) => {
+  expect(maxIdleFilesUnder(limit)).toBe(idleFiles);
+});
 
 describe('OpenFiles', () => {
   let fileSystem: FaultyFileSystem;

@@ -10,12 +10,21 @@ interface OpenFile {
   discarded: boolean;
 }
 
-/** Maximum number of idle files kept open. Files in use are extra: one or two per topic being written or read. */
+/** The usual limit of idle files kept open. Files in use are extra: one or two per topic being written or read. */
 export const MAX_IDLE_OPEN_FILES = 512;
+/** Enough for a thousand busy topics, each with a segment, an index and a checkpoint. */
+const MAX_IDLE_UNDER_HIGH_LIMIT = 4096;
+const IDLE_SHARE_OF_LIMIT = 1 / 8;
 
-/** Connections cannot reclaim handles, so under a low open-file limit the idle files leave most of them free. */
-export function maxIdleFilesUnder(limit: number = Infinity): number {
-  return limit < 2 * MAX_IDLE_OPEN_FILES ? Math.ceil(limit / 8) : MAX_IDLE_OPEN_FILES;
+/**
+ * Connections cannot reclaim handles, so under a low open-file limit the idle files leave most of them free. A high
+ * limit allows more idle files, because a write to a reopened file needs another sync.
+ */
+export function maxIdleFilesUnder(limit: number | undefined): number {
+  if (limit === undefined) return MAX_IDLE_OPEN_FILES;
+  const share = Math.ceil(limit * IDLE_SHARE_OF_LIMIT);
+  if (limit < 2 * MAX_IDLE_OPEN_FILES) return share;
+  return Math.min(Math.max(share, MAX_IDLE_OPEN_FILES), MAX_IDLE_UNDER_HIGH_LIMIT);
 }
 
 /**
