@@ -436,6 +436,17 @@ describe('a queued call', () => {
 });
 
 describe('the limit that listeners share', () => {
+  it('is named if the whole backlog has queued at the start', async () => {
+    open({ concurrency: 1 });
+    endpoint.useListenerTerms();
+    for (const topic of ['a', 'b', 'c']) await send(dispatcher(local()), topic, { topic });
+    for (const index of [0, 1]) {
+      await advance(20_000);
+      await end(index);
+    }
+    expect(Logger.prototype.warn).toHaveBeenCalledWith(expect.stringContaining('queuing for 30 s'));
+  });
+
   it('is named once, when calls have queued for 30 seconds without a break', async () => {
     open({ concurrency: 1 });
     endpoint.useListenerTerms();

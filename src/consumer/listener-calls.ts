@@ -114,6 +114,7 @@ export class ListenerCalls {
     if (call.slot.granted !== undefined) {
       this.sharedLimit.onWait(!hasWaiters, call.clock.monotonicMs(), this.log);
       await call.slot.granted;
+      this.sharedLimit.check(call.clock.monotonicMs(), this.log);
     }
     if (isSliceOver()) await nextCallTurn();
     if (call.verdict !== undefined) return;

@@ -13,6 +13,11 @@ export class SharedLimitWatch {
   /** Call it when a call must wait for a slot. @param isFirst whether no other call was waiting */
   onWait(isFirst: boolean, nowMs: number, log: ConsumerLog): void {
     if (isFirst) this.waitingSinceMs = nowMs;
+    this.check(nowMs, log);
+  }
+
+  /** Call it when a wait ends, because a backlog may have queued all at once. */
+  check(nowMs: number, log: ConsumerLog): void {
     if (this.hasWarned || !log.isLocal || nowMs - this.waitingSinceMs < WARN_AFTER_MS) return;
     this.hasWarned = true;
     log.logger.warn(
