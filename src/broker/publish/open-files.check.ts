@@ -1,5 +1,6 @@
 import { Logger, type OnApplicationBootstrap } from '@nestjs/common';
 import { SafeLogger } from '../../common/telemetry/index.js';
+import { LOCAL_TARGET } from '../../core/index.js';
 import type { DispatcherRegistry } from '../dispatcher/index.js';
 
 /** Node.js, libraries, log output, the lock and the listening socket use about 30. */
@@ -23,7 +24,8 @@ export class OpenFilesCheck implements OnApplicationBootstrap {
 
   onApplicationBootstrap(): void {
     const { limit, idleFiles, filesInUse } = this.usage;
-    const connections = this.registry.dispatchers.reduce((sum, { concurrency }) => sum + concurrency, 0);
+    const remote = this.registry.dispatchers.filter(({ host }) => host !== LOCAL_TARGET);
+    const connections = remote.reduce((sum, { concurrency }) => sum + concurrency, 0);
     const needed = PROCESS_HANDLES + filesInUse + idleFiles + connections;
     if (limit === undefined || limit >= needed) return;
     this.logger.warn(
