@@ -6,6 +6,7 @@ import { nodeProcesses } from '../support/node-process.js';
 import { sql } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { type ProcessOptions, sharedApplication } from '../support/shared-application.js';
+import { releasesInGate } from '../support/sweep-budget.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 import { JOB_ROW_RELEASES, SHARING_RELEASES } from './fixture.js';
@@ -25,7 +26,8 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-describe.each(JOB_ROW_RELEASES)("a process of release %s, next to today's code on PostgreSQL", (commit) => {
+const withJobs = releasesInGate(JOB_ROW_RELEASES);
+describe.each(withJobs)("a process of release %s, next to today's code on PostgreSQL", (commit) => {
   it.each(['the release', "today's code"])('shares the jobs of a schema that %s has created', async (creator) => {
     const released = await releasedSource(commit);
     const options = { postgres: { url: await server.createDatabase(), timeoutMs: 30_000 } };

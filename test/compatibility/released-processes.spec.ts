@@ -2,6 +2,7 @@ import { beforeAll, describe, expect, it } from '@jest/globals';
 import { type ReleasedSource, releasedSource } from '../queues/support/released-source.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { nodeProcesses } from '../support/node-process.js';
+import { releasesInGate } from '../support/sweep-budget.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { JOB_ROW_RELEASES } from './fixture.js';
 import { GATE_PAIRS, itSharesADirectory } from './released-pairs.js';
@@ -10,7 +11,8 @@ import { expectJobsBothWays, startReleasedWorker } from './released-worker.js';
 const newDirectory = temporaryDirectories();
 const run = nodeProcesses();
 
-describe.each(JOB_ROW_RELEASES)("a process of release %s, next to today's code", (commit) => {
+const withJobs = releasesInGate(JOB_ROW_RELEASES);
+describe.each(withJobs)("a process of release %s, next to today's code", (commit) => {
   let released: ReleasedSource;
   beforeAll(async () => {
     released = await releasedSource(commit);

@@ -92,7 +92,7 @@ describe.each(MAJORS)('an application from "nest new" of Nest %i', (major) => {
   const jestNodes = NODES.filter(({ version }) => canJestRequire(major, version));
   const hasEveryCase = oneInGate(MAJORS).includes(major) || jestNodes.length === 0;
 
-  for (const { node, version } of hasEveryCase ? jestNodes : oneInGate(jestNodes))
+  for (const { node, version } of oneInGate(jestNodes))
     it(`passes a supertest test under Jest on Node ${version}`, async () => {
       const { stderr } = await app.run(TEST_E2E, { node });
       expect(stderr).toContain(`${TESTS_IN_APPLICATION} passed, ${TESTS_IN_APPLICATION} total`);

@@ -13,6 +13,11 @@ export function oneInGate<Case>(cases: readonly Case[]): readonly Case[] {
   return cases.filter((_, index) => !IS_LIMITED || index === SWEEP_SEED % cases.length);
 }
 
+/** In the gate, the newest release and one of the others. @param releases oldest first */
+export function releasesInGate(releases: readonly string[]): readonly string[] {
+  return [...oneInGate(releases.slice(0, -1)), ...releases.slice(-1)];
+}
+
 /** How long a sweep may go on starting new cases: `gateMs` in the gate, and without a limit in a whole lane. */
 export function sweepLimitMs(gateMs: number): number {
   return IS_LIMITED ? gateMs : Infinity;
