@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { readDurations, withResults } from './durations.mjs';
 import { LANES } from './lanes.mjs';
-import { OUTSIDE_GATE } from './outside-gate.mjs';
+import { CHEAP_CPU_SECONDS, OUTSIDE_GATE } from './outside-gate.mjs';
 import { evidenceOutcome, jestOutcomes, laneOutcome, NOT_RUN, summaryOf } from './results.mjs';
 import { isInPart, runsSpec, select, specsIn } from './selection.mjs';
 
@@ -69,6 +69,21 @@ describe('the gate', () => {
       expect(groups.filter(({ reason = '', specs }) => !SENTENCE.test(reason) || specs.length === 0)).toEqual([]);
       expect(SPECS.filter((spec) => !isInPart('gate', name, spec)).toSorted()).toEqual(named.toSorted());
       expect(SPECS.filter((spec) => isInPart('rest', name, spec)).toSorted()).toEqual(named.toSorted());
+    },
+  );
+
+  it.each(Object.entries(OUTSIDE_GATE))('has every cheap spec of the %s lane, by its recorded cost', (name, groups) => {
+    const durations = readDurations()[name];
+    const cpuSecondsOf = (spec: string) => durations[spec]?.[1];
+    expect(groups.flatMap(({ specs }) => specs).filter((spec) => !Number.isFinite(cpuSecondsOf(spec)))).toEqual([]);
+    const runnable = groups.flatMap(({ specs, needsOtherPrograms }) => (needsOtherPrograms ? [] : specs));
+    expect(runnable.filter((spec) => cpuSecondsOf(spec) <= CHEAP_CPU_SECONDS)).toEqual([]);
+  });
+
+  it.each(['examples/demo', 'package/tutorial', 'package/broker-tutorial', 'package/nest-add'])(
+    'has %s, which a new user tries first',
+    (name) => {
+      expect(SPECS.filter((spec) => isInPart('gate', 'package', spec))).toContain(`test/${name}.spec.ts`);
     },
   );
 
