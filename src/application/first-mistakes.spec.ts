@@ -3,7 +3,14 @@ import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import type { INestApplicationContext, Type } from '@nestjs/common';
 import { EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { Test } from '@nestjs/testing';
-import { type MessageContext, MessageListener, MmmqModule, type MmmqOptions, Producer } from '../index.js';
+import {
+  DurableOnEvent,
+  type MessageContext,
+  MessageListener,
+  MmmqModule,
+  type MmmqOptions,
+  Producer,
+} from '../index.js';
 import { untilDelivered, withMemoryStorage } from '../testing/index.js';
 
 let app: INestApplicationContext;
@@ -13,11 +20,11 @@ afterEach(() => {
   return app.close();
 });
 
-/** @returns the warnings of the startup */
-async function start(options: MmmqOptions, providers: Type[] = []): Promise<string[]> {
+/** @returns the warnings, to which later ones are added */
+async function start(options: MmmqOptions, providers: Type[] = [], wildcard = true): Promise<string[]> {
   const warnings: string[] = [];
   const builder = Test.createTestingModule({
-    imports: [EventEmitterModule.forRoot({ wildcard: true }), MmmqModule.forRoot(options)],
+    imports: [EventEmitterModule.forRoot({ wildcard }), MmmqModule.forRoot(options)],
     providers,
   });
   builder.setLogger({ log() {}, error() {}, warn: (line: string) => warnings.push(line) });
@@ -68,6 +75,52 @@ describe('an event with @OnEvent and @MessageListener', () => {
   it('is not reported for other names, a method that gets everything, or a broadcast', async () => {
     const providers = [shop('order:paid', 'order.paid'), shop(Symbol('order'), '**'), shop('**', 'user.created')];
     expect(await start({}, [...providers, shop('cache.cleared', 'cache.cleared', true)])).toEqual([]);
+  });
+});
+
+describe('a durable handler', () => {
+  function mailer(event: string | string[]): Type {
+    class Mailer {
+      @DurableOnEvent(event, { name: 'mailer' })
+      mail(): void {}
+    }
+    return Mailer;
+  }
+
+  class Ledger {
+    @MessageListener('order.created')
+    book(): void {}
+  }
+
+  it.each([
+    ['order.created', true],
+    ['order.*', false],
+  ])('of %s is reported beside a listener of that event, with work: %s', async (event, work) => {
+    expect(await start({ work }, [mailer(event), Ledger])).toEqual([
+      expect.stringContaining(`mailer handles '${event}', and a method has @MessageListener('order.created')`),
+    ]);
+  });
+
+  it.each(['order.paid', '**', '*.mailer'])('of %s is not reported beside that listener', async (event) => {
+    expect(await start({}, [mailer(event), Ledger])).toEqual([]);
+  });
+
+  it.each([
+    ['order.*', 1],
+    [['order', '**'], 1],
+    ['order.created', 0],
+  ])('of %j gets %i warnings if the emitter has no wildcards', async (event, count) => {
+    const warning = expect.stringMatching(/mailer handles 'order.*forRoot\({ wildcard: true }\)/);
+    expect(await start({}, [mailer(event)], false)).toEqual(Array(count).fill(warning));
+  });
+
+  it('is named if its event is produced, and its own topic is never suggested', async () => {
+    const warnings = await start({}, [mailer('order.*')]);
+    for (const topic of ['order.created', 'user.created']) await app.get(Producer).produce(topic, {});
+    expect(warnings).toEqual([
+      expect.stringMatching(/topic order.created.*the durable handler mailer, emit the event/),
+      expect.stringMatching(/topic user.created.*not delivered$/),
+    ]);
   });
 });
 

@@ -9,7 +9,7 @@ import {
 } from '@nestjs/common';
 import { ModuleRef, ModulesContainer } from '@nestjs/core';
 import { brokerOn } from '../broker/broker.module.js';
-import { DispatcherDirectory, DispatcherGroup, NodeReports } from '../broker/dispatcher/index.js';
+import { DispatcherDirectory, DispatcherGroup, NodeReports, reportedEvents } from '../broker/dispatcher/index.js';
 import { unhandledLogOf } from '../broker/management/index.js';
 import { publishPathOf, PublishService } from '../broker/publish/index.js';
 import { BROKER_SETTINGS } from '../broker/settings/index.js';
@@ -105,19 +105,20 @@ const client: FactoryProvider<LocalConsumerClient> = {
 
 const dispatchers: FactoryProvider<DispatcherGroup> = {
   provide: DispatcherGroup,
-  inject: [ConsumerEndpoint, LOCAL_SETTINGS, LocalConsumerClient, ModulesContainer],
+  inject: [ConsumerEndpoint, LOCAL_SETTINGS, LocalConsumerClient, ModulesContainer, NodeReports],
   useFactory: (
     endpoint: ConsumerEndpoint,
     settings: LocalSettings,
     shared: LocalConsumerClient,
     modules: ModulesContainer,
+    reports: NodeReports,
   ) => {
     endpoint.mayHaveNoListener = !settings.hasAllListeners;
     endpoint.useListenerTerms();
     endpoint.takesNoWork = !settings.listen;
     return new DispatcherGroup(() => {
       const patternsByName = endpoint.patternsByName();
-      warnOfSplitEvents(modules, [...patternsByName.values()].flat());
+      warnOfSplitEvents(modules, patternsByName, reportedEvents(reports));
       return localDispatchers(patternsByName, settings, shared);
     }, true);
   },

@@ -1,5 +1,6 @@
 import { Logger } from '@nestjs/common';
 import { DiscoveryService, MetadataScanner, type ModulesContainer } from '@nestjs/core';
+import type { HandledEvent } from '../broker/dispatcher/index.js';
 import { TOPIC_QUEUE_INITIALIZED } from '../broker/topic-queue/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { providedObjects } from '../consumer/index.js';
@@ -14,20 +15,37 @@ const logger = new SafeLogger(new Logger('Listeners'));
 
 /**
  * A team that moves one of an event's two methods to `@MessageListener` silently loses the calls of one of them.
- * @param patterns those of the listeners, without broadcast listeners, which often emit what they get
+ * @param patternsByName those of the listeners, without broadcast listeners, which often emit what they get
+ * @param handled the events of the durable handlers of all nodes
  */
-export function warnOfSplitEvents(modules: ModulesContainer, patterns: readonly string[]): void {
-  const specific = patterns.filter((pattern) => !CATCH_ALL.test(pattern));
+export function warnOfSplitEvents(
+  modules: ModulesContainer,
+  patternsByName: ReadonlyMap<string | undefined, readonly string[]>,
+  handled: readonly HandledEvent[],
+): void {
+  const own = handled.filter(({ dispatcher }) => patternsByName.has(dispatcher));
+  const specific = [...patternsByName]
+    .flatMap(([name, patterns]) => (own.some(({ dispatcher }) => dispatcher === name) ? [] : patterns))
+    .filter((pattern) => !CATCH_ALL.test(pattern));
   if (specific.length === 0) return;
-  for (const { label, event } of onEventMethods(modules)) {
+  // By description, because every replica reports the same handlers.
+  const events = new Map<string, string>();
+  for (const { label, event } of onEventMethods(modules)) events.set(`${label} has @OnEvent('${event}')`, event);
+  for (const { dispatcher, event } of own) events.set(`the durable handler ${dispatcher} handles '${event}'`, event);
+  for (const [description, event] of events) {
     if (event === TOPIC_QUEUE_INITIALIZED || CATCH_ALL.test(event)) continue;
     const pattern = specific.find((each) => covers(each, event) || covers(event, each));
     if (pattern === undefined) continue;
     logger.warn(
-      `${label} has @OnEvent('${event}'), and a method has @MessageListener('${pattern}'); emit reaches only the ` +
+      `${description}, and a method has @MessageListener('${pattern}'); emit reaches only the ` +
         'first, and produce only the second; to reach both with emit, replace @MessageListener with @DurableOnEvent',
     );
   }
+}
+
+/** A durable handler that an emit with the topic's name would reach. */
+export function handlerOfNamesake(topic: string, handled: readonly HandledEvent[]): string | undefined {
+  return handled.find(({ event }) => !CATCH_ALL.test(event) && covers(event, topic))?.dispatcher;
 }
 
 function* onEventMethods(modules: ModulesContainer): Iterable<{ readonly label: string; readonly event: string }> {

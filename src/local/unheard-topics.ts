@@ -1,9 +1,10 @@
 import { Logger } from '@nestjs/common';
-import type { DispatcherDirectory, NodeReports } from '../broker/dispatcher/index.js';
+import { type DispatcherDirectory, type NodeReports, reportedEvents } from '../broker/dispatcher/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import type { ConsumerEndpoint } from '../consumer/index.js';
-import { TopicPattern } from '../core/index.js';
+import { HANDLER_TOPIC_PREFIX, TopicPattern } from '../core/index.js';
 import type { MessageEvent, ProducerObserver } from '../producer/index.js';
+import { handlerOfNamesake } from './split-events.warning.js';
 
 /** These limit the memory and the log lines of an application that generates its topic names. */
 const MAX_TOPICS = 1000;
@@ -43,15 +44,23 @@ export class UnheardTopics implements ProducerObserver {
     }
     this.warnings += 1;
     if (this.warnings > MAX_WARNINGS) return;
-    const [nearest] = patterns
-      .map((pattern) => ({ pattern, edits: editsBetween(pattern, topic) }))
-      .sort((a, b) => a.edits - b.edits);
-    const hint = nearest === undefined ? '' : `; the nearest pattern is ${nearest.pattern}`;
+    const hint = this.hintFor(topic, patterns);
     this.logger.warn(`nothing listens to the topic ${topic}, so its messages are stored but not delivered${hint}`);
   }
 
   delayed(event: MessageEvent): void {
     this.acknowledged(event);
+  }
+
+  private hintFor(topic: string, patterns: readonly string[]): string {
+    const handler = handlerOfNamesake(topic, reportedEvents(this.reports));
+    if (handler !== undefined)
+      return `; to reach the durable handler ${handler}, emit the event instead of calling produce`;
+    const [nearest] = patterns
+      .filter((pattern) => !pattern.startsWith(HANDLER_TOPIC_PREFIX))
+      .map((pattern) => ({ pattern, edits: editsBetween(pattern, topic) }))
+      .sort((a, b) => a.edits - b.edits);
+    return nearest === undefined ? '' : `; the nearest pattern is ${nearest.pattern}`;
   }
 }
 

@@ -2,7 +2,8 @@ import { EventEmitter2 } from '@nestjs/event-emitter';
 import { type HandledEvent, NodeReports, reportEvents } from '../../broker/dispatcher/index.js';
 import { ignore } from '../../common/async/index.js';
 import { distinctObjects } from '../../common/injection/index.js';
-import { modulesWith, providersOf } from '../../common/lifecycle/index.js';
+import { loggerThatTestsShow, modulesWith, providersOf } from '../../common/lifecycle/index.js';
+import { SafeLogger } from '../../common/telemetry/index.js';
 import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
 import type { EventSource } from './event-calls.js';
@@ -25,6 +26,17 @@ export function connect(handlers: readonly DurableHandler<OnEventDeclaration>[],
   for (const emitter of emitters) new EmitterBridge(emitter, subscriptions).attach();
   const events = subscriptions.map(({ declaration }) => handledEventOf(declaration, emitters[0]));
   reportEvents(host.get(NodeReports), 'emitter', events);
+  if (emitters.length > 0 && !emitters.some((emitter) => Reflect.get(emitter, 'wildcard'))) warnOfWildcards(events);
+}
+
+/** Wildcards are off by default. The emitter then takes `*` literally, so the handler silently never runs. */
+function warnOfWildcards(events: readonly HandledEvent[]): void {
+  const logger = new SafeLogger(loggerThatTestsShow('MmmqModule'));
+  for (const { dispatcher, event } of events.filter((each) => each.event.includes('*')))
+    logger.warn(
+      `the durable handler ${dispatcher} handles '${event}', but the emitter has no wildcards, so only that exact ` +
+        'name reaches it; import EventEmitterModule.forRoot({ wildcard: true })',
+    );
 }
 
 function sourceOf(emitters: readonly EventEmitter2[], { modules }: HandlerHost): EventSource {

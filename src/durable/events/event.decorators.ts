@@ -53,7 +53,7 @@ const CIRCULAR_IMPORT = 'a circular import can make one undefined';
 /**
  * Replaces `@OnEvent`. Each emit is stored, and one process of the application then calls the method, with retries:
  *
- *     @DurableOnEvent('order.*', { name: 'ledger', key: (event) => event.orderId })
+ *     @DurableOnEvent('order.paid', { name: 'ledger', key: (event) => event.orderId })
  *     book(event: OrderEvent): Promise<void> { … }
  *
  * It needs `MmmqModule`. `emitAsync` resolves when the event is stored, and does not wait for the method.
