@@ -4,7 +4,7 @@ import { inRounds, oneByOne } from '../harness/rounds.js';
 import type { StartCost } from '../harness/start-cost.js';
 import { ratioOf, seriesOf } from '../harness/statistics.js';
 
-type Subject = 'empty Nest application' | 'README example' | 'the same on LocalModule';
+type Subject = 'empty Nest application' | 'a listener on MmmqModule' | 'the same on LocalModule';
 
 /** A start is short, and garbage collection makes its figures vary. */
 const STARTS_PER_ROUND = 5;
@@ -19,11 +19,15 @@ export const start: Benchmark = {
     const results = await inRounds(bench.scale.rounds * STARTS_PER_ROUND, 'start', (round) =>
       oneByOne<Subject, StartCost>(round, {
         'empty Nest application': () => runProgram(programPath('baselines', 'empty-application'), null),
-        'README example': () => runExample('readme-application'),
+        'a listener on MmmqModule': () => runExample('listener-application'),
         'the same on LocalModule': () => runExample('local-application'),
       }),
     );
-    const { 'empty Nest application': empty, 'README example': example, 'the same on LocalModule': local } = results;
+    const {
+      'empty Nest application': empty,
+      'a listener on MmmqModule': example,
+      'the same on LocalModule': local,
+    } = results;
     return {
       tables: [
         {

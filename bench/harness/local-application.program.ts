@@ -5,7 +5,7 @@ import { LocalModule } from 'mmmq/local';
 import { Producer } from 'mmmq/producer';
 import { endWithStartCost } from './start-cost.js';
 
-// readme-application.program.ts on LocalModule. It is a program of its own, because its imports are what is measured.
+// listener-application.program.ts on LocalModule. It is a program of its own, because its imports are what is measured.
 process.chdir(JSON.parse(process.argv[2] ?? '') as string);
 
 @Injectable()

@@ -97,7 +97,7 @@ describe('the benchmarks with --tiny', () => {
   );
 
   it(
-    "runs start, in which the README's example delivers a message",
+    'runs start, in which a listener gets a message',
     async () => {
       const dir = await newDirectory();
       const { stdout } = await run(process.execPath, [BENCH, 'start', '--tiny', '--dir', dir]);

@@ -56,7 +56,9 @@ const EMPTY_APPLICATION = `
   await NestFactory.createApplicationContext(AppModule);
   console.log('started');`;
 
-/** The README's example, with the module that `MmmqModule` is built on. */
+const LISTENERS_GUIDE = 'docs/events/one-application.md';
+
+/** The guide's example, with the module that `MmmqModule` is built on. */
 function onLocalModule(example: string): string {
   const imports = `import { MessageListener } from 'mmmq/consumer';
     import { LocalModule } from 'mmmq/local';
@@ -101,7 +103,11 @@ async function scriptsOf(source: string, output: RegExp): Promise<string[]> {
   for (const name of ['@nestjs', 'bullmq']) await link(cwd, name);
   const { code } = transformSync(source, {
     swcrc: false,
-    jsc: { target: 'es2023', parser: { syntax: 'typescript', decorators: true } },
+    jsc: {
+      target: 'es2023',
+      parser: { syntax: 'typescript', decorators: true },
+      transform: { decoratorMetadata: true },
+    },
   });
   await writeFile(join(cwd, 'main.mjs'), code);
   return scriptsOfProgram(join(cwd, 'main.mjs'), { cwd }, output);
@@ -151,23 +157,32 @@ function expectLoad(urls: readonly string[], { maxFiles, used, unused }: Load): 
 describe('a start of the built package', () => {
   it('loads only the packages, folders and files that LocalModule needs to deliver a message', async () => {
     const ofNest = packagesOf(await scriptsOf(EMPTY_APPLICATION, /started/));
-    const scripts = await scriptsOf(onLocalModule(await firstExample('README.md#install', 'ts')), /mailing order 7/);
+    const scripts = await scriptsOf(onLocalModule(await firstExample(LISTENERS_GUIDE, 'ts')), /mailing order 7/);
 
     const added = packagesOf(scripts).filter((name) => !ofNest.includes(name));
     expect(added.toSorted()).toEqual(PACKAGES.toSorted());
     expectLoad(scripts, { maxFiles: 47, used: ['local', 'engines/file'], unused: UNUSED_FOLDERS });
   });
 
-  it("loads no further package, and neither jobs nor the admin API, for the README's example", async () => {
-    const ofNest = packagesOf(await scriptsOf(EMPTY_APPLICATION, /started/));
-    const scripts = await scriptsOf(await firstExample('README.md#install', 'ts'), /mailing order 7/);
+  it.each([
+    { page: LISTENERS_GUIDE, maxFiles: 48, alsoUsed: [], packages: [] },
+    // Payloads follow class-transformer's decorators, if the application has installed it.
+    { page: 'README.md#install', maxFiles: 50, alsoUsed: ['durable/payload'], packages: ['class-transformer'] },
+  ])(
+    'loads no further package, and neither jobs nor the admin API, for $page',
+    async ({ page, maxFiles, alsoUsed, packages }) => {
+      const ofNest = packagesOf(await scriptsOf(EMPTY_APPLICATION, /started/));
+      const scripts = await scriptsOf(await firstExample(page, 'ts'), /mailing order 7/);
 
-    const added = packagesOf(scripts).filter((name) => !ofNest.includes(name));
-    expect(added.toSorted()).toEqual(PACKAGES.toSorted());
-    // The root entry point exports the class OperationsModule.
-    const unused = UNUSED_FOLDERS.map((folder) => (folder === 'broker/operations' ? `${folder}/admin` : folder));
-    expectLoad(scripts, { maxFiles: 48, used: ['application', 'local', 'engines/file'], unused });
-  });
+      const added = packagesOf(scripts).filter((name) => !ofNest.includes(name));
+      expect(added.toSorted()).toEqual([...PACKAGES, ...packages].toSorted());
+      // The root entry point exports the class OperationsModule.
+      const unused = UNUSED_FOLDERS.filter((folder) => !alsoUsed.includes(folder)).map((folder) =>
+        folder === 'broker/operations' ? `${folder}/admin` : folder,
+      );
+      expectLoad(scripts, { maxFiles, used: ['application', 'local', 'engines/file', ...alsoUsed], unused });
+    },
+  );
 
   it('loads neither Nest nor the broker to run a job on a directory', async () => {
     const scripts = await scriptsOf(JOB_ON_DIRECTORY, /completed/);

@@ -3,7 +3,7 @@ import { NestFactory } from '@nestjs/core';
 import { MessageListener, MmmqModule, Producer } from 'mmmq';
 import { endWithStartCost } from './start-cost.js';
 
-// The README's example, in the directory that is given as JSON. It ends when the listener has the message.
+// One listener, in the directory that is given as JSON. It ends when the listener has the message.
 process.chdir(JSON.parse(process.argv[2] ?? '') as string);
 
 @Injectable()
