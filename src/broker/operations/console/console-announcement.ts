@@ -31,7 +31,7 @@ export class ConsoleAnnouncement implements OnApplicationBootstrap {
     const url = `${origin}${new RoutePaths(this.config, this.path, RequestMethod.GET).single}/`;
     if (this.link === undefined) return new SafeLogger(new Logger('Console')).log(`the mmmq console is at ${url}`);
     // Not through the logger, which may send its lines elsewhere.
-    process.stdout.write(`\nOpen the mmmq console with this link. It signs you in until the application stops:\n`);
+    process.stdout.write(`\nOpen the mmmq console and sign in with this link. It works until the application stops:\n`);
     process.stdout.write(`  ${this.link.to(url)}\n\n`);
   }
 }
