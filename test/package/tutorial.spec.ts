@@ -50,7 +50,7 @@ async function buildShop(): Promise<string> {
   await link(shop, '@nestjs/bullmq');
   // As the page's `npm install` would.
   const installed = page.argumentsAfter('npm install').slice(1);
-  const dependencies = installed.map((name) => `"${name.replaceAll('"', '')}": "latest",`);
+  const dependencies = installed.map((name) => `"${name.replaceAll(/"|@\d+/g, '')}": "latest",`);
   await edit(join(shop, 'package.json'), '"dependencies": {', `"dependencies": {${dependencies.join('')}`);
   await run(shop, process.execPath, NEST, ...page.argumentsAfter('npx nest'));
   // Step 4 says that it keeps the generated options.
