@@ -174,8 +174,13 @@ describe('a call to a locked topic', () => {
     const [one, other] = [await node(), await node()];
     for (const { free } of [one, other, one]) await append(free, 'a');
     await begin('SELECT FROM topics FOR UPDATE');
-    expect(await append(one.free, 'b')).toMatchObject({ failure: { code: ErrorCode.APPEND_FAILED } });
-    expect(await sql(url, `SELECT FROM ${schema}.messages`)).toHaveLength(4);
+    const stored = () => sql(url, `SELECT FROM ${schema}.messages`);
+    let hasEnded = false;
+    const appended = append(one.free, 'b').finally(() => (hasEnded = true));
+    // A call that is sent again never ends, but stores a duplicate each time.
+    await untilTrue(async () => hasEnded || (await stored()).length > 4);
+    expect(await stored()).toHaveLength(4);
+    expect(await appended).toMatchObject({ failure: { code: ErrorCode.APPEND_FAILED } });
   });
 });
 
