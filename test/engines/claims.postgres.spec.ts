@@ -1,10 +1,10 @@
-import { afterAll, beforeAll, expect, it } from '@jest/globals';
+import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import type { Claim } from '../../src/core/index.js';
 import { Assignment } from '../../src/engines/postgres/assignment.js';
 import { newSchemaName, postgresEngine, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { until } from '../support/until.js';
-import { describeSharedClaims } from './shared-claims.suite.js';
+import { blockEventLoop, describeSharedClaims } from './shared-claims.suite.js';
 
 let server: PostgresServer;
 let url: string;
@@ -27,6 +27,33 @@ describeSharedClaims({
   peerSource: () => `import { PostgresEngine } from './dist/engines/postgres/index.js';
     const options = ${JSON.stringify(postgresOptions(url, schema, { leaseMs: 5000 }))};
     const engine = new PostgresEngine(options, { log() {}, warn() {}, error() {} });`,
+});
+
+it('keeps its claims if its session resumes between the two queries of a survey', async () => {
+  const leaseMs = 3000;
+  schema = newSchemaName();
+  const engine = postgresEngine(postgresOptions(url, schema, { leaseMs }));
+  try {
+    await engine.open();
+    await engine.create('t');
+    const claim = await new Promise<Claim>((resolve) => void engine.join('d', ['t'], resolve));
+    const query = engine.database.query.bind(engine.database);
+    const spy = jest.spyOn(engine.database, 'query').mockImplementation(async (text, ...rest) => {
+      const rows = await query(text, ...rest);
+      if (!text.includes('FROM survey(')) return rows;
+      spy.mockRestore();
+      blockEventLoop(1.5 * leaseMs);
+      // The new row has no memberships until the next survey.
+      await untilTrue(async () => (await sql(url, `SELECT FROM ${schema}.nodes WHERE round = 0`)).length === 1);
+      return rows;
+    });
+    // A join starts a survey.
+    await engine.join('other', ['none'], () => undefined);
+    expect(jest.isMockFunction(engine.database.query)).toBe(false);
+    expect([await claim.confirm(), claim.revoked.aborted]).toEqual([true, false]);
+  } finally {
+    await engine.close();
+  }
 });
 
 it('assigns topics as a node without ranks does, while one is among the members', async () => {

@@ -24,7 +24,7 @@ const names = (prefix: string, count: number): string[] => Array.from({ length: 
 const active = (claims: readonly Claim[]): Claim[] => claims.filter((each) => each.isHeld() && !each.revoked.aborted);
 
 /** As a listener that computes does. */
-function blockEventLoop(ms: number): void {
+export function blockEventLoop(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 

@@ -157,6 +157,9 @@ export class Coordinator {
     if (session === undefined || !this.session.isRenewed) return CHECK_MS;
     try {
       if (this.needsSurvey || (!this.isNew && this.withheld.length > 0)) await this.survey(session);
+      // If the lease has lapsed meanwhile, the members may lack this node, which would then revoke all its claims.
+      // The resumed session starts another survey.
+      if (!this.session.isLive) return CHECK_MS;
       // The holder limits the wait for its release, because only it knows how long its calls may take.
       for (const group of this.groups.values())
         for (const lease of group.update(this.session.node, this.rankedMembers(group.name), this.topics))
