@@ -5,11 +5,12 @@
 
 /** The options that mmmq adds to BullMQ's worker. */
 export interface WorkerSupervision<Job> {
+  // The function has the type of a method, so it may declare a narrower job, such as one with its queue's job names.
   /**
    * On mmmq, an attempt that takes longer fails with `MMMQ_JOB_TIMEOUT`, its signal aborts, and its slot is free. A
    * function gives each job its own timeout, or undefined for none. Redis ignores this option. Default: no limit.
    */
-  jobTimeoutMs?: number | ((job: Job) => number | undefined) | undefined;
+  jobTimeoutMs?: number | { timeoutOf(job: Job): number | undefined }['timeoutOf'] | undefined;
   /**
    * On mmmq, how long `close()` waits for active jobs. They then go back to the front of the queue, and spend no
    * attempt. Redis ignores this option. Default: no limit.
@@ -25,6 +26,8 @@ declare module 'bullmq' {
     group?: { id: string | number } | undefined;
   }
 
-  /** @ts-ignore `Job` is unknown in an application without BullMQ. Only this form of comment reaches a declaration. */
+  /** Merges with BullMQ's class and adds nothing. It brings the name into scope without an import. */
+  interface Job {}
+
   interface WorkerOptions extends WorkerSupervision<Job> {}
 }

@@ -231,6 +231,17 @@ const SUPERVISED = `
   }
 `;
 
+const TIMEOUT_TYPES = `
+  import type { Job, WorkerOptions } from 'bullmq';
+  import 'mmmq/bullmq';
+
+  export const timeouts: WorkerOptions['jobTimeoutMs'][] = [
+    (job) => job.attemptsMade,
+    (job: Job<{ ms: number }, void, 'resize' | 'crop'>) => job.data.ms,
+    (job) => job.misspelled,
+  ];
+`;
+
 const run = promisify(execFile);
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();
@@ -314,6 +325,17 @@ describe('the package, installed from its tarball', () => {
     const sums = start(join(app, 'dist/sums.js'), { cwd: app });
     expect([await sums.ended(), sums.errors]).toEqual([{ code: 0, signal: null }, '']);
     expect(sums.output).toBe('{ completed: 2, failed: 2, waiting: 2 }\n');
+  });
+
+  it.each(['bullmq-oldest', 'bullmq'])('types the job of a timeout function on %s', async (version) => {
+    await rm(join(app, 'node_modules/bullmq'));
+    await link(app, 'bullmq', version);
+    await mkdir(join(app, 'src'));
+    await writeFile(join(app, 'src/timeouts.ts'), TIMEOUT_TYPES);
+    const problems = await compile(app);
+    expect(problems.filter((line) => line.startsWith('src/'))).toEqual([
+      expect.stringContaining("Property 'misspelled' does not exist on type 'Job<"),
+    ]);
   });
 
   it('has a disk queue that works by itself', async () => {
