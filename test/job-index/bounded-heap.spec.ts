@@ -1,12 +1,15 @@
-import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { ErrorCode } from '../../src/core/index.js';
 import type { NewJob } from '../../src/queues/model/index.js';
+import { QueueCompaction } from '../../src/queues/store/queue-compaction.js';
 import type { IndexOptions } from '../../src/queues/store/row-index/index.js';
 import { finishOf, newJob, QUEUE, ScriptedLog, TAKER, TestStore } from '../queues/support/store-fixture.js';
 import { TinyIndex } from '../queues/support/tiny-index.js';
 
 /** Each store below would be refused or stopped if its rows stayed in memory. */
 const HEAP_BYTES = 1_000_000;
+/** About what the rows of one step take. A step copies 256 KiB of the log, however small the heap is. */
+const COMPACTION_STEP_HEAP_BYTES = 1_200_000;
 const HOUR_MS = 3_600_000;
 let store: TestStore;
 let now: number;
@@ -143,16 +146,25 @@ describe('idle queues in a store with an index', () => {
 });
 
 describe('a store whose index has no room on the disk', () => {
-  it('refuses adds in the name of the disk, removes more jobs than its heap holds, and then adds again', async () => {
-    const log = new ScriptedLog();
+  // A compaction loads rows and trims the log past the index. So each test decides when one runs, and not the timer.
+  beforeEach(() => {
+    jest.spyOn(QueueCompaction.prototype, 'consider').mockImplementation(() => undefined);
+  });
+
+  async function addUntilRefused(log: ScriptedLog, indexedCount: number): Promise<void> {
     const restart = await open({ minFreeBytes: 4_000_000 }, log);
-    await add(2_000);
+    await add(indexedCount);
     log.free = 3_000_000;
     await expect(add(Infinity, () => ({ delay: HOUR_MS }))).rejects.toMatchObject({
       code: ErrorCode.DISK_FULL,
       message: expect.stringMatching(/^the disk (?!.*heap)/),
     });
     await restart();
+  }
+
+  it('refuses adds in the name of the disk, removes more jobs than its heap holds, and then adds again', async () => {
+    const log = new ScriptedLog();
+    await addUntilRefused(log, 2_000);
     let peakBytes = 0;
     log.before = () => void (peakBytes = Math.max(peakBytes, store.store.state.heapBytes));
     for (let left = 2_000; left > 0; left -= 100) await store.call('clean', QUEUE, 'waiting', now, 100);
@@ -160,8 +172,22 @@ describe('a store whose index has no room on the disk', () => {
     await add(1_000);
   });
 
-  it('opens after it has changed more jobs than its heap holds, while some new jobs have not fitted', async () => {
+  it('removes jobs during a compaction, which takes memory for only one step', async () => {
     const log = new ScriptedLog();
+    await addUntilRefused(log, 8_000);
+    let peakBytes = 0;
+    log.before = () => void (peakBytes = Math.max(peakBytes, store.store.state.heapBytes));
+    // It may stop for lack of disk space, depending on how far the removals have come.
+    const compacting = Promise.allSettled([store.store.compact()]);
+    for (let left = 8_000; left > 0; left -= 100) await store.call('clean', QUEUE, 'waiting', now, 100);
+    await compacting;
+    expect(await store.call('count', QUEUE, ['waiting'])).toEqual([0]);
+    expect(log.firstOffset).toBeGreaterThan(0);
+    expect(peakBytes).toBeLessThan(HEAP_BYTES + COMPACTION_STEP_HEAP_BYTES);
+  });
+
+  /** @returns a function that restarts the store */
+  async function changeMoreThanFits(log: ScriptedLog) {
     const restart = await open({ minFreeBytes: 4_000_000 }, log);
     await add(3_000);
     log.free = 3_000_000;
@@ -171,9 +197,23 @@ describe('a store whose index has no room on the disk', () => {
     // Rows are saved between two reads, whose size follows the heap of the process and not that of this store.
     const read = log.read.bind(log);
     log.read = (offset, limits) => read(offset, { ...limits, maxCount: 10 });
+    return restart;
+  }
+
+  it('opens after it has changed more jobs than its heap holds, while some new jobs have not fitted', async () => {
+    const restart = await changeMoreThanFits(new ScriptedLog());
     for (let restarts = 0; restarts < 2; restarts += 1) {
       await restart();
       expect(await store.call('count', QUEUE, ['waiting', 'delayed'])).toEqual([3_000, 300]);
     }
+  });
+
+  it('rebuilds the index within its heap if the log was compacted meanwhile', async () => {
+    const log = new ScriptedLog();
+    const restart = await changeMoreThanFits(log);
+    await expect(store.store.compact()).rejects.toMatchObject({ code: ErrorCode.DISK_FULL });
+    await restart();
+    expect(store.logged[0]).toContain('the log has been compacted without it');
+    expect(await store.call('count', QUEUE, ['waiting', 'delayed'])).toEqual([3_000, 300]);
   });
 });
