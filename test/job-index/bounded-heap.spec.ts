@@ -177,10 +177,9 @@ describe('a store whose index has no room on the disk', () => {
     await addUntilRefused(log, 8_000);
     let peakBytes = 0;
     log.before = () => void (peakBytes = Math.max(peakBytes, store.store.state.heapBytes));
-    // It may stop for lack of disk space, depending on how far the removals have come.
     const compacting = Promise.allSettled([store.store.compact()]);
     for (let left = 8_000; left > 0; left -= 100) await store.call('clean', QUEUE, 'waiting', now, 100);
-    await compacting;
+    expect(await compacting).toEqual([{ status: 'fulfilled' }]);
     expect(await store.call('count', QUEUE, ['waiting'])).toEqual([0]);
     expect(log.firstOffset).toBeGreaterThan(0);
     expect(peakBytes).toBeLessThan(HEAP_BYTES + COMPACTION_STEP_HEAP_BYTES);
