@@ -202,6 +202,26 @@ export const LANES = {
   },
 };
 
+/** The specs that run a package manager for Node, which may have to trust the certificate of a proxy. */
+const USE_REGISTRY = [
+  'test/console/command.spec.ts',
+  'test/deploy/',
+  'test/examples/',
+  'test/library-versions/',
+  'test/package/',
+  'test/platforms/',
+  'test/site/',
+];
+
+/**
+ * The variables that a spec and its processes inherit. Each Node process parses the file in NODE_EXTRA_CA_CERTS when
+ * it starts. With a system's whole bundle, that takes three times as long as the rest of the start.
+ */
+export function variablesFor(spec, variables) {
+  const { NODE_EXTRA_CA_CERTS: _certificates, ...others } = variables;
+  return USE_REGISTRY.some((path) => spec.startsWith(path)) ? variables : others;
+}
+
 /** Jest's `testMatch` for a lane. Jest does not expand `<rootDir>` in a negated pattern. */
 export function testMatchOf({ include, exclude = [] }) {
   const glob = (path) => (path.endsWith('/') ? `${path}**/*.spec.ts` : path);

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { readDurations, withResults } from './durations.mjs';
-import { LANES } from './lanes.mjs';
+import { LANES, variablesFor } from './lanes.mjs';
 import { CHEAP_CPU_SECONDS, OUTSIDE_GATE } from './outside-gate.mjs';
 import { evidenceOutcome, jestOutcomes, laneOutcome, NOT_RUN, summaryOf } from './results.mjs';
 import { isInPart, runsSpec, select, specsIn } from './selection.mjs';
@@ -40,6 +40,12 @@ describe('the test lanes', () => {
       const own = SPECS.filter((spec) => runsSpec({ ...lane, engine: undefined }, spec));
       expect(own.map((spec) => join(ROOT, spec)).toSorted()).toEqual(byLane[index]?.toSorted());
     }
+  });
+
+  it('pass extra certificates only to the specs that use the registry', () => {
+    const variables = { PATH: 'bin', NODE_EXTRA_CA_CERTS: 'proxy.pem' };
+    expect(variablesFor('test/package/nest-majors.spec.ts', variables)).toEqual(variables);
+    expect(variablesFor('test/e2e/process.spec.ts', variables)).toEqual({ PATH: 'bin' });
   });
 
   it('each have an npm script', async () => {

@@ -1,5 +1,5 @@
-import { LANES } from './lanes.mjs';
-import { laneOf, PLAN_VARIABLE, readPlan } from './plan.mjs';
+import { LANES, variablesFor } from './lanes.mjs';
+import { laneOf, PLAN_VARIABLE, readPlan, specOf } from './plan.mjs';
 import { runQueue } from './queue.mjs';
 import { WorkerPool } from './worker-pool.mjs';
 
@@ -25,7 +25,8 @@ export default class QueueRunner {
       const runtime = runtimes[laneOf(test)];
       await onStart(test);
       // Code recognizes Jest by the variable that its own runner sets.
-      await pool.run(test, { ...runtime, env: { ...inherited, ...runtime.env, JEST_WORKER_ID: '1' } }).then(
+      const env = { ...variablesFor(specOf(test), inherited), ...runtime.env, JEST_WORKER_ID: '1' };
+      await pool.run(test, { ...runtime, env }).then(
         (result) => onResult(test, result),
         (error) => onFailure(test, error),
       );
