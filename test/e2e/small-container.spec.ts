@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it, jest } from '@jest/globals';
+import { hasSqlite } from '../../src/queues/store/row-index/index.js';
 import { type NodeProcess, nodeProcesses } from '../support/node-process.js';
 
 /** The smallest budgets: 32 MiB for jobs. */
@@ -52,7 +53,9 @@ describe('in a small container', () => {
     const warnings = await expectToRunAndEmpty(dir);
     expect(warnings).toContain('adds are refused');
     // A thread has only the budget, so the store stays in the main thread instead of exhausting it.
-    expect(warnings).toContain('they exceed their memory budget');
+    // The program cannot hide SQLite from a thread, though, and with the index the store fits there.
+    if (hasSqlite()) expect(warnings).not.toContain('thread');
+    else expect(warnings).toContain('they exceed their memory budget');
     expect(warnings).not.toContain('has failed');
   });
 

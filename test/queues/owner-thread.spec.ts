@@ -12,6 +12,7 @@ import { ErrorCode, MmmqError } from '../../src/core/index.js';
 import { DEFAULT_LIMITS } from '../../src/queues/model/index.js';
 import { RemoteQueues } from '../../src/queues/protocol/index.js';
 import { QueueStore } from '../../src/queues/store/index.js';
+import { hasSqlite } from '../../src/queues/store/row-index/index.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
@@ -280,12 +281,14 @@ describe("the owner's thread", () => {
     const owner = await app.start('a', { nodeArguments });
     const web = await app.client();
     let added = 0;
-    // Such jobs stay in memory on every Node.
+    // Their rows exceed that heap, so only a store with an index accepts them all.
+    const offered = 70_000;
     const jobOf = (_: unknown, n: number) => ({ name: 'job', data: {}, opts: { group: { id: added + n } } });
     const filling = async () => {
-      for (; ; added += 500) await web.addBulk(Array.from({ length: 500 }, jobOf));
+      for (; added < offered; added += 500) await web.addBulk(Array.from({ length: 500 }, jobOf));
     };
-    await expect(filling()).rejects.toThrow('50% of the heap of 64 MB');
+    if (hasSqlite()) await filling();
+    else await expect(filling()).rejects.toThrow('50% of the heap of 64 MB');
     await owner.end('SIGKILL');
     await app.start('b', { nodeArguments });
     expect(await web.count()).toBe(added);
