@@ -32,7 +32,7 @@ it('the guide to transactions has every package and file of an application with 
     const generated = await node('node_modules/prisma/build/index.js', 'generate');
     expect(generated.stdout + generated.stderr).toContain('prisma.config.mjs');
     expect(await compile(app)).toEqual([]);
-    expect((await node('dist/main.js')).stdout).toBe('orders 1\njobs 1,2,3\n');
+    expect((await node('dist/main.js')).stdout).toBe('events 1\norders 1\njobs 1,2,3\n');
   } finally {
     await server.stop();
   }
