@@ -1,5 +1,5 @@
 import type { WorkerOptions } from 'bullmq';
-import { inBackground } from '../common/async/index.js';
+import { endsWithin, inBackground } from '../common/async/index.js';
 import {
   clockDoubtMs,
   FINISHED_STATES,
@@ -17,6 +17,8 @@ import { RetentionTimer, type SweepingClient } from './retention-timer.js';
 const RENEW_MS = 60_000;
 /** A worker with its own option spares the jobs that finish within this time. Each renewal extends it. */
 const SPARE_MS = 5 * RENEW_MS;
+/** How long a closing worker waits for its rules to be stored. A store that fails must not hold up a shutdown. */
+const STOP_WAIT_MS = 2_000;
 const MS_PER_SECOND = 1_000;
 
 export type WorkerRemoval = Pick<WorkerOptions, keyof Retention>;
@@ -28,6 +30,7 @@ export class SessionRetention {
   #timer: RetentionTimer | undefined;
   #renewAt = 0;
   #isStored = false;
+  #storing: Promise<unknown> | undefined;
   /** Undefined until its queue's finished jobs have shown a worker whether the clock may be ahead since startup. */
   #history: { readonly quietSince?: number | undefined } | undefined;
 
@@ -52,8 +55,10 @@ export class SessionRetention {
     this.#renew();
   }
 
-  stop(): void {
+  /** Waits for a write of the rules. Without it, an earlier deploy's rules would remove this worker's jobs. */
+  async stop(): Promise<void> {
     this.#timer?.leave(this.client);
+    if (this.#storing !== undefined) await endsWithin(this.#storing, STOP_WAIT_MS);
   }
 
   onFinishing(option: keyof Retention): void {
@@ -81,7 +86,7 @@ export class SessionRetention {
     if (this.worker === undefined || Date.now() < this.#renewAt) return;
     this.#renewAt = Date.now() + RENEW_MS;
     // An owner from before 0.6.0 rejects the calls. Nothing is swept there, and the next renewal tries again.
-    inBackground(() => this.#store()).catch(() => undefined);
+    this.#storing = inBackground(() => this.#store()).catch(() => undefined);
   }
 
   async #store(): Promise<void> {

@@ -70,7 +70,8 @@ export class Session extends EventEmitter {
   #main: CallScope = newScope();
   /** A worker's search for jobs, which also ends when it pauses or begins to close. */
   #fetching: CallScope = newScope();
-  readonly #upkeep: CallScope = { end: this.#end };
+  /** It ends last, because a closing worker may still be storing its retention rules. */
+  readonly #upkeep: CallScope = newScope();
   readonly #retention: SessionRetention;
   /** A worker's calls on the main scope that have not ended. */
   #openCalls = 0;
@@ -256,12 +257,12 @@ export class Session extends EventEmitter {
     if (this.closing !== undefined) return this.closing;
     // Calls that wait for the store to open run first.
     const opened = this.#connecting?.catch(() => undefined) ?? Promise.resolve();
-    this.closing = opened
+    const upkeepEnded = this.#retention.stop().then(() => this.#upkeep.end.end());
+    this.closing = Promise.all([opened, upkeepEnded])
       .then(() => this.#store?.disconnect(this.#client))
       .then(() => this.#connection.leave(this.#member))
       .finally(() => this.emit('close'));
     this.stopFetching();
-    this.#retention.stop();
     clearTimeout(this.#giveUpTimer);
     this.#main.end.end();
     this.#end.end();
@@ -290,7 +291,8 @@ export class Session extends EventEmitter {
   }
 
   #callOn<Result>(scope: CallScope, use: (call: QueueCall) => Promise<Result>): Promise<Result> {
-    if (this.closing !== undefined) return Promise.reject(closedError());
+    const isClosed = scope === this.#upkeep ? scope.end.aborted : this.closing !== undefined;
+    if (isClosed) return Promise.reject(closedError());
     if (this.#store !== undefined) return use(this.#callOf(scope, this.#store));
     const opened = this.isWorker ? this.#keepConnecting(scope.end) : this.#open();
     return opened.then(() => use(this.#callOf(scope, this.#store as QueueAccess)));

@@ -29,6 +29,7 @@ async function work({ name }: { name: string }): Promise<void> {
   if (name === 'fails') throw new Error('no');
 }
 
+const sessionOf = (worker: Worker) => (worker.getBackend() as unknown as { session: Session }).session;
 const failedIn = async (queue: Queue) => (await queue.getRanges(['failed'], 0, -1, true)).toSorted();
 const untilFailed = (queue: Queue, count: number) => untilTrue(async () => (await queue.getFailedCount()) === count);
 
@@ -95,6 +96,45 @@ describe.each(['dir', 'postgres'] as const)('the retention of queues without a w
     expect(await Promise.all(queues.map((queue) => queue.getFailedCount()))).toEqual([2, 2, 2, 0]);
   });
 
+  it('follows a worker that closes while it is storing its options', async () => {
+    const connect = await newStore(kind);
+    const deploys: Record<string, WorkerOptions> = {
+      'a-own': { ...connect(RULES), removeOnFail: { count: 10 } },
+      'b-withdrawn': connect(),
+      'c-longer': connect({ removeOnFail: { age: 3 * WEEK } }),
+      'd-governed': connect(RULES),
+    };
+    const queues: Queue[] = [];
+    for (const [name, options] of Object.entries(deploys)) {
+      const queue = keep(new Queue(name, connect()));
+      await (await failJobs(queue, connect(RULES), [{}])).close();
+      await queue.add('fails', {});
+      const worker = keep(new Worker(name, work, options));
+      const session = sessionOf(worker);
+      const { upkeep } = session;
+      jest.spyOn(session, 'upkeep').mockImplementation(async (...call) => {
+        await untilTrue(() => session.closing !== undefined);
+        return upkeep(...call);
+      });
+      await untilFailed(queue, 2);
+      await worker.close();
+      queues.push(queue);
+    }
+
+    sleepUntilWeek(2);
+    keep(new Queue('other', connect(RULES)));
+    await untilFailed(queues.at(-1), 0);
+    expect(await Promise.all(queues.map((queue) => queue.getFailedCount()))).toEqual([2, 2, 2, 0]);
+  });
+
+  it('lets a worker close if its options cannot be stored', async () => {
+    const connect = await newStore(kind);
+    const worker = keep(new Worker('mail', work, connect()));
+    const upkeep = jest.spyOn(sessionOf(worker), 'upkeep').mockReturnValue(new Promise(() => undefined));
+    await untilTrue(() => upkeep.mock.calls.length > 0);
+    await expect(worker.close()).resolves.toBeUndefined();
+  });
+
   it('keeps what the remaining worker keeps, after two deploys have overlapped', async () => {
     const connect = await newStore(kind);
     const longer = { removeOnFail: { age: 9 * WEEK } };
@@ -110,7 +150,7 @@ describe.each(['dir', 'postgres'] as const)('the retention of queues without a w
     for (const deploy of deploys) {
       const queue = keep(new Queue(deploy.name, connect()));
       const failJob = async (worker: Worker): Promise<Worker> => {
-        const upkeep = jest.spyOn((worker.getBackend() as unknown as { session: Session }).session, 'upkeep');
+        const upkeep = jest.spyOn(sessionOf(worker), 'upkeep');
         await queue.add('fails', {});
         await (await worker.getNextJob('token')).moveToFailed(new Error('no'), 'token', false);
         // The worker stores its options in the background.
