@@ -36,19 +36,6 @@ const send = (http: RawHttp, body: string, sent = body.length): void =>
       `${body.length}\r\n\r\n${body.slice(0, sent)}`,
   );
 
-/** Everything except `setTimeout`, which drives the client timeouts. */
-const REAL_TIMERS = [
-  'Date',
-  'hrtime',
-  'nextTick',
-  'performance',
-  'queueMicrotask',
-  'setImmediate',
-  'clearImmediate',
-  'setInterval',
-  'clearInterval',
-] as const;
-
 let engine: MemoryEngine;
 let app: INestApplication;
 let port: number;
@@ -413,17 +400,20 @@ describe('An oversized publish', () => {
   });
 
   it('is disconnected if its body stalls', async () => {
-    jest.useFakeTimers({ doNotFake: [...REAL_TIMERS] });
+    // Fake timers would also replace the waits of a real engine. Those would never end, and its shutdown would hang.
+    const timers = jest.spyOn(globalThis, 'setTimeout');
     try {
       const http = await RawHttp.to(port);
       http.send(head(`content-length: ${MAX_BYTES + 1}`));
       expect(await http.answer()).toMatchObject({ status: 413 });
       expect(http.socket.closed).toBe(false);
-      jest.advanceTimersByTime(DISCARD_TIMEOUT_MS);
+      const discards = timers.mock.calls.filter(([end, ms]) => end.name === 'finish' && ms === DISCARD_TIMEOUT_MS);
+      expect(discards).toHaveLength(1);
+      for (const [end] of discards) end();
 
       await http.closed();
     } finally {
-      jest.useRealTimers();
+      timers.mockRestore();
     }
   });
 
