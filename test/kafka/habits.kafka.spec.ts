@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { beforeAll } from '@jest/globals';
 import { MessageListener } from '../../src/consumer/index.js';
 import { ContractsModule } from '../../src/contracts/index.js';
@@ -42,11 +43,18 @@ describeHabits('KafkaModule and KafkaConsumerModule', {
   },
   use: async (app, count) => {
     const id = `o-${count}`;
-    await app.get(KafkaBestEffortPublisher).publish({
-      contract,
-      aggregate: { type: 'order', id, sequence: 1 },
-      correlationId: 'request-1',
-      payload: { orderId: id, quantity: 2, placedOn: '2026-12-01' },
+    // Skipping a minute can time out the topic checks. Publishes are then rejected until a check has passed.
+    await untilTrue(async () => {
+      const outcome = await app.get(KafkaBestEffortPublisher).publish({
+        contract,
+        aggregate: { type: 'order', id, sequence: 1 },
+        correlationId: 'request-1',
+        payload: { orderId: id, quantity: 2, placedOn: '2026-12-01' },
+      });
+      if (outcome.kind !== 'REJECTED') return true;
+      assert.equal(outcome.failure.stage, 'METADATA');
+      assert.equal(outcome.failure.failureClass, 'BROKER_UNAVAILABLE');
+      return false;
     });
     await untilTrue(() => heard.includes(id));
   },
