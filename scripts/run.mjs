@@ -10,6 +10,7 @@ const SCRIPTS = {
     steps: ['package', 'peer clients', 'kafka', 'postgres', 'peers'],
     command: ['bench/peers/dist/peers/main.js'],
   },
+  compare: { steps: ['package'], command: ['test/compatibility/compare/main.mjs'] },
   docs: { steps: ['site tools'], command: ['site/main.mjs', 'serve'] },
   'docs:build': { steps: ['site tools'], command: ['site/main.mjs', 'build'] },
   'docs:install': { steps: ['site tools'], command: [] },
