@@ -1,4 +1,4 @@
-import { SAFE_COMMIT_SETTINGS, serverErrorOf, SqlState } from '../common/postgres/index.js';
+import { isConflictState, SAFE_COMMIT_SETTINGS, serverErrorOf, SqlState } from '../common/postgres/index.js';
 import type { InboxClaim, InboxConsumer, InboxPort, InboxResult } from '../consumer/index.js';
 import { ErrorCode, MmmqError, settingsError } from '../core/index.js';
 import { scopeContext, TransactionScope } from '../transactions/index.js';
@@ -26,7 +26,6 @@ const RESULTS = {
   },
 } as const satisfies Record<string, InboxResult>;
 
-const CONFLICT_STATES: ReadonlySet<string | undefined> = new Set(['40001', '40P01']);
 const CONFLICT_ATTEMPTS = 3;
 /** Rollback, resources, shutdown, lock timeout and a demoted primary. */
 const OUTAGE_STATE = new RegExp(`^(40|53|57P|55P03|${SqlState.READ_ONLY_TRANSACTION})`);
@@ -135,7 +134,7 @@ export class PostgresInbox implements InboxPort {
       const error = failure === undefined ? thrown : failure.error;
       if (error instanceof MmmqError && isVerdict(error)) throw error;
       const { sqlState = '' } = serverErrorOf(error);
-      if (CONFLICT_STATES.has(sqlState) && attempt < CONFLICT_ATTEMPTS)
+      if (isConflictState(sqlState) && attempt < CONFLICT_ATTEMPTS)
         return await this.attempt(claim, work, signal, attempt + 1);
       const misuse = MISUSE[sqlState];
       if (misuse !== undefined) throw new Error(misuse, { cause: thrown });

@@ -1,7 +1,12 @@
 import { rejecting } from '../common/async/index.js';
 import { ErrorCode, errorMessage, MmmqError, type StagingTransaction } from '../core/index.js';
+import { afterOutcome, isCommitSlow } from './commit-wait.js';
 import { checkedTransaction, identityOf, isTransaction, TRANSACTION_ENDED } from './current-transaction.js';
+import { warnOfCallAfterInnerCommit, warnOfLateCall } from './discard-warnings.js';
+import { missingTransaction } from './no-transaction.js';
 import { scopeContext, type TransactionScope } from './transaction-scope.js';
+import type { OutboxTransaction } from './transaction.port.js';
+import { ignoreIfUnhandled } from './unhandled-rejections.js';
 import { hasOptedOut } from './without-transaction.js';
 
 /*
@@ -13,6 +18,7 @@ import { hasOptedOut } from './without-transaction.js';
  *   open                          joins, and the commit waits for it
  *   open, in an ended parent      rejects
  *   committing                    waits for the outcome; in a hook of the library, it joins while it still can;
+ *                                 if the library awaits such hooks, any call does that after a second;
  *                                 under `withTransaction`, which never learns the outcome, it rejects
  *   committed                     stores directly; after a savepoint, it follows the parent's state
  *   rolled back                   rejects
@@ -36,6 +42,8 @@ interface Call<Transaction, Result> {
   readonly run: (transaction: Transaction | undefined) => Promise<Result>;
   /** Finds a failure that the call returns and does not throw. */
   readonly errorIn?: ((result: Result) => unknown) | undefined;
+  /** Set if it has joined during a commit, which has overtaken it. */
+  readonly wasOvertaken?: boolean;
 }
 
 const ROLLED_BACK =
@@ -82,7 +90,13 @@ export function callWithHandle<Result>(handle: unknown, run: () => Promise<Resul
   if (scope === undefined || scope.source.kind === 'inbox') return rejecting(run);
   if (scope.isOpen) return scope.track(run);
   const hasEnded = scope.source.kind === 'withTransaction' && scope.source.transaction === handle;
-  return hasEnded ? Promise.reject(new MmmqError(ErrorCode.INVALID_VALUE, OUTLIVED)) : rejecting(run);
+  if (hasEnded) return rejectAsOutlived(scope);
+  if (!hasRolledBack(scope)) return rejecting(run);
+  // The handle may be that of another transaction.
+  return rejecting(run).catch((error: unknown) => {
+    if (missingTransaction(error) !== undefined) ignoreIfUnhandled(error);
+    throw error;
+  });
 }
 
 /** False if a plain call certainly stores directly. It does not call `current`. */
@@ -103,8 +117,7 @@ export function callerTransaction(current: Current<StagingTransaction>): 'tracke
  */
 export function requireForCommit(current: Current<StagingTransaction>, work: Promise<unknown>): void {
   const position = hasOptedOut() ? {} : positionOrNone(current);
-  let { scope } = position;
-  while (scope?.phase === 'committed') scope = scope.parent;
+  const scope = position.scope?.innermostUncommitted;
   if (scope?.isOpen === true) scope.require(work, scope === position.scope ? position.transaction : undefined);
 }
 
@@ -171,7 +184,8 @@ function positionAround<Transaction extends StagingTransaction>(
   const query: StagingTransaction['query'] = (text, values) =>
     parent.inWorkContext(() => transaction.query(text, values));
   const identity = (): unknown => parent.inWorkContext(() => identityOf(transaction));
-  return { scope, transaction: { query, identity } as Transaction };
+  const isOpen = (): boolean => parent.inWorkContext(() => seemsOpen(transaction));
+  return { scope, transaction: { ...transaction, query, identity, isOpen } };
 }
 
 function route<Transaction extends StagingTransaction, Result>(
@@ -179,49 +193,88 @@ function route<Transaction extends StagingTransaction, Result>(
   { scope, transaction, isHook }: Position<Transaction>,
 ): Promise<Result> {
   if (scope === undefined) return call.run(transaction);
+  if (scope.source.kind === 'trackTransactions') scope.currentHandle ??= transaction;
   if (scope.isOpen) return scope.track(() => call.run(transaction), call.errorIn);
-  if (scope.phase === 'rolled back') return rejectAsRolledBack();
+  if (scope.phase === 'rolled back') return rejectAsRolledBack(scope);
   if (scope.phase === 'committed') {
     return route(call, positionAround(scope, call.current));
   }
   // Nothing tells how these end.
-  if (scope.phase === 'open' || scope.source.kind === 'withTransaction')
-    return Promise.reject(new MmmqError(ErrorCode.INVALID_VALUE, OUTLIVED));
-  return isHook === true ? inCommitHook(call, scope, transaction as Transaction) : afterEnd(call, scope);
+  if (scope.phase === 'open' || scope.source.kind === 'withTransaction') return rejectAsOutlived(scope);
+  if (isHook === true) return inCommitHook(call, scope, transaction as Transaction, true);
+  if (!mayBeAwaitedByHook(transaction) || !isCommitSlow(scope)) return afterEnd(call, scope, transaction);
+  return scope.isRollingBack ? rejectAsRolledBack(scope) : inCommitHook(call, scope, transaction as Transaction, false);
+}
+
+function mayBeAwaitedByHook(transaction: StagingTransaction | undefined): boolean {
+  return (transaction as OutboxTransaction | undefined)?.awaitsCommitHooks === true;
 }
 
 function afterEnd<Transaction extends StagingTransaction, Result>(
   call: Call<Transaction, Result>,
   scope: TransactionScope,
+  transaction: Transaction | undefined,
 ): Promise<Result> {
   if (scope.phase !== 'committing') return route(call, { scope });
   const result = new Promise<Result>((resolve) => {
-    scope.onEnd(() => {
-      if (scope.phase === 'rolled back') result.catch(() => undefined);
-      resolve(rejecting(() => route(call, { scope })));
+    afterOutcome(scope, mayBeAwaitedByHook(transaction), () => {
+      if (scope.phase === 'rolled back' || scope.isRollingBack) result.catch(() => undefined);
+      resolve(rejecting(() => route(call, { scope, transaction })));
     });
   });
   return result;
 }
 
-/** The library awaits its hooks before it reports the outcome, so a call in one cannot simply wait for that. */
+/**
+ * The library awaits its hooks before it reports the outcome, so a call in one cannot simply wait for that.
+ * @param isHook false for a call that a hook may only be waiting for
+ */
 async function inCommitHook<Transaction extends StagingTransaction, Result>(
   call: Call<Transaction, Result>,
   scope: TransactionScope,
   transaction: Transaction,
+  isHook: boolean,
 ): Promise<Result> {
+  const { ownFailure } = scope.connection;
   const hasEnded = (): boolean => transaction.isOpen?.() === false;
-  if (hasEnded()) return route(call, positionAround(scope, call.current));
+  if (hasEnded()) {
+    // The library takes the rollback of an aborted transaction for a commit. Its own rollback has hooks of its own.
+    const isFalseCommit = ownFailure.mayHaveAborted && !scope.isRollingBack;
+    return isFalseCommit ? rejectAsRolledBack(scope) : route(call, positionAround(scope, call.current));
+  }
   const joined = call.run(transaction);
   const error = await joined.then(call.errorIn ?? (() => undefined), (thrown: unknown) => thrown);
-  // If the transaction has ended during the call, the hook does not await it.
-  const wasOvertaken = error !== undefined && hasEnded() && errorMessage(error).includes(TRANSACTION_ENDED);
-  return wasOvertaken ? afterEnd(call, scope) : joined;
+  if (error === undefined) return joined;
+  // If the transaction has ended during the call, the hook does not await it. The library may show that end only after
+  // further hooks, so a call that is in none of them tries once more.
+  const mayBeOvertaken = hasEnded() || (!isHook && call.wasOvertaken !== true);
+  if (mayBeOvertaken && errorMessage(error).includes(TRANSACTION_ENDED))
+    return afterEnd({ ...call, wasOvertaken: true }, scope, transaction);
+  if (ownFailure.noteCallError(error)) ignoreIfUnhandled(error);
+  return joined;
+}
+
+function hasRolledBack(scope: TransactionScope | undefined): boolean {
+  return scope !== undefined && (scope.phase === 'rolled back' || hasRolledBack(scope.parent));
+}
+
+function rejectAsOutlived(scope: TransactionScope): Promise<never> {
+  return hasRolledBack(scope)
+    ? discard(scope, OUTLIVED)
+    : Promise.reject(new MmmqError(ErrorCode.INVALID_VALUE, OUTLIVED));
+}
+
+function rejectAsRolledBack(scope: TransactionScope): Promise<never> {
+  return discard(scope, ROLLED_BACK);
 }
 
 /** Storing nothing is the right result of a rollback, so a call that nobody awaits must not end the process. */
-function rejectAsRolledBack(): Promise<never> {
-  const rejection = Promise.reject(new MmmqError(ErrorCode.INVALID_VALUE, ROLLED_BACK));
+function discard(scope: TransactionScope, problem: string): Promise<never> {
+  if (scope.connection.hasInnerCommit === true) warnOfCallAfterInnerCommit();
+  else warnOfLateCall();
+  const error = new MmmqError(ErrorCode.INVALID_VALUE, problem);
+  ignoreIfUnhandled(error);
+  const rejection = Promise.reject(error);
   rejection.catch(() => undefined);
   return rejection;
 }

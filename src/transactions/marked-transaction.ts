@@ -1,23 +1,28 @@
 import { randomUUID } from 'node:crypto';
 import { serverErrorOf, SqlState } from '../common/postgres/database-errors.js';
 import { type KnownServer, OtherServerError, THIS_SERVER } from '../common/postgres/known-server.js';
+import { unlessHeld } from './held-statements.js';
 import { CALL_OUTLIVED, markFailure, missingTransaction } from './no-transaction.js';
+import { sendOwn, sendOwnAlone } from './own-statements.js';
 import { type FinishedWrites, scopeContext } from './transaction-scope.js';
 import type { AppendValue, OutboxTransaction } from './transaction.port.js';
-import { withoutTransaction } from './without-transaction.js';
 
 /** No adapter returns this many rows by accident, so the count shows whether it passes results on. */
 const MARK_ROWS = 3;
-/** Not all adapters return values, so the number of rows also tells the isolation level. */
+/** Not all adapters return values, so the number of rows also tells the transaction's mode. */
 const SERIALIZABLE_MARK_ROWS = 4;
+const READ_ONLY_MARK_ROWS = 5;
+const KNOWN_MARK_ROWS: readonly unknown[] = [MARK_ROWS, SERIALIZABLE_MARK_ROWS, READ_ONLY_MARK_ROWS];
 /** Built-in names are qualified, because the application's search path may shadow them. */
 const callAt = (first: number, more = ''): string =>
   `(SELECT $${first}::pg_catalog.text AS setting, $${first + 1}::pg_catalog.text AS id${more}) AS this_call`;
 const MARKS = "COALESCE(pg_catalog.current_setting(setting, true), '')";
 const SET_MARK = `SELECT 1 AS n FROM ${callAt(1)},
   pg_catalog.set_config(setting, pg_catalog.concat(${MARKS}, id), true),
-  pg_catalog.generate_series(1, CASE pg_catalog.current_setting('transaction_isolation')
-    WHEN 'serializable' THEN ${SERIALIZABLE_MARK_ROWS} ELSE ${MARK_ROWS} END)`;
+  pg_catalog.generate_series(1, CASE
+    WHEN pg_catalog.current_setting('transaction_read_only') = 'on' THEN ${READ_ONLY_MARK_ROWS}
+    WHEN pg_catalog.current_setting('transaction_isolation') = 'serializable' THEN ${SERIALIZABLE_MARK_ROWS}
+    ELSE ${MARK_ROWS} END)`;
 const HAS_MARK = `pg_catalog.strpos(${MARKS}, id) > 0`;
 const replaceMark = (text: string): string =>
   `pg_catalog.set_config(setting, pg_catalog.replace(${MARKS}, id, ${text}), true) IS NOT NULL`;
@@ -40,6 +45,17 @@ const FAIL_IF_UNDONE = `SELECT pg_catalog.current_setting('${WRITE_UNDONE}') AS 
 
 export type StatementOf = (isMarked: string) => string;
 
+type Mark = readonly [setting: string, id: string];
+
+/** One write. A held one can outlast the start of the next, so it has its own copy of the mark. */
+interface Write {
+  readonly statementOf: StatementOf;
+  readonly values: readonly AppendValue[];
+  readonly mark: Mark;
+  /** The id that it leaves in place of the mark. */
+  readonly nextId: string | undefined;
+}
+
 /**
  * The application's transaction, as it was when a call began.
  *
@@ -54,14 +70,18 @@ export class MarkedTransaction {
   readonly #transaction: OutboxTransaction;
   /** The writes that must come first. It never rejects. */
   readonly earlier: Promise<unknown> | undefined;
-  #mark: readonly [setting: string, id: string];
+  #mark: Mark;
   readonly #marking: Promise<unknown>;
-  readonly #scope = scopeContext()?.scope;
+  /** What a released savepoint has started belongs to the transaction around it. */
+  readonly #scope = scopeContext()?.scope?.innermostUncommitted;
+  readonly #hasContext = scopeContext() !== undefined;
   #keepsMark = false;
   /** The id that the next write leaves in place of the mark. */
   #nextId: string | undefined;
   /** Whether a savepoint was opened while the mark was on its way, so that the mark may be inside it. */
   #isOvertaken = false;
+  /** Whether the adapter hides the number of the mark's rows. */
+  #isModeHidden = false;
 
   constructor(transaction: OutboxTransaction, earlier?: Promise<unknown>) {
     this.earlier = earlier;
@@ -107,21 +127,17 @@ export class MarkedTransaction {
   async write(statementOf: StatementOf, values: readonly AppendValue[], server?: KnownServer): Promise<void> {
     const markRows = rowCountOf(await this.#marking);
     if (this.earlier !== undefined) await this.earlier;
+    // The transaction may have written before it became read-only. A failed statement would then undo that.
+    if (markRows === READ_ONLY_MARK_ROWS && this.#scope?.watchesStatements === true)
+      throw Object.assign(new Error('the transaction is read-only'), { code: SqlState.READ_ONLY_TRANSACTION });
+    const write: Write = { statementOf, values, mark: this.#mark, nextId: this.#nextId };
     // A late write may run in an unrelated transaction, which an error would abort. So it fails on the server only if
     // the adapter hides the number of rows.
-    if (markRows !== MARK_ROWS && markRows !== SERIALIZABLE_MARK_ROWS) {
-      await this.#send(statementOf, values, FAIL);
-      return this.#noteWrite();
-    }
-    const expected = await server?.last();
-    if ((await this.#send(statementOf, values, 'false', expected)) !== 0) return this.#noteWrite();
-    if (server === undefined) throw new Error(CALL_OUTLIVED);
-    await this.#assertMarked();
-    // The server is not the expected one, but the node's own may have restarted too.
-    if ((await this.#send(statementOf, values, 'false', await server.current(expected))) !== 0)
-      return this.#noteWrite();
-    await this.#assertMarked();
-    throw new OtherServerError();
+    this.#isModeHidden = !KNOWN_MARK_ROWS.includes(markRows);
+    const writing = this.#isModeHidden ? this.#send(write, FAIL) : this.#writeOn(write, server, await server?.last());
+    const noted = writing.then(() => this.#noteWrite(write));
+    await unlessHeld(noted, undefined, this.#transaction, this.#scope);
+    this.#mark = [write.mark[0], write.nextId ?? write.mark[1]];
   }
 
   /** Like {@link write}, for a statement whose only parameter is a JSON array of rows. */
@@ -133,7 +149,9 @@ export class MarkedTransaction {
     const depthOf = (): number => this.#transaction.nestingDepth?.() ?? 0;
     const depth = depthOf();
     try {
-      const result = await sendOwn(this.#transaction, SET_MARK, this.#mark);
+      // It cannot wait for a tick of its own, because a rollback could then come first.
+      const answer = this.#query(sendOwn, SET_MARK, this.#mark);
+      const result = await unlessHeld(answer, MARK_ROWS, this.#transaction, this.#scope);
       this.#isOvertaken = depthOf() > depth;
       return result;
     } catch (error) {
@@ -141,42 +159,65 @@ export class MarkedTransaction {
     }
   }
 
+  async #writeOn(write: Write, server: KnownServer | undefined, expected: string | undefined): Promise<void> {
+    if ((await this.#send(write, 'false', expected)) !== 0) return;
+    if (server === undefined) throw new Error(CALL_OUTLIVED);
+    await this.#assertMarked(write.mark);
+    // The server is not the expected one, but the node's own may have restarted too.
+    if ((await this.#send(write, 'false', await server.current(expected))) !== 0) return;
+    await this.#assertMarked(write.mark);
+    throw new OtherServerError();
+  }
+
   /**
    * @param otherwise the SQL for the condition's value if it does not hold
    * @returns the number of rows
    */
-  async #send(
-    statementOf: StatementOf,
-    values: readonly AppendValue[],
-    otherwise: string,
-    server?: string,
-  ): Promise<number | undefined> {
-    const all = [...values, ...this.#mark];
+  async #send(write: Write, otherwise: string, server?: string): Promise<number | undefined> {
+    const { statementOf, values, mark, nextId } = write;
+    const all = [...values, ...mark];
     if (server !== undefined) all.push(server);
     // Some adapters need the parameters in the order of the text.
     const serverColumn = server === undefined ? '' : `, $${all.length}::pg_catalog.text AS server`;
     const isOnServer = server === undefined ? '' : `AND ${THIS_SERVER} = server`;
-    if (this.#nextId !== undefined) all.push(this.#nextId);
-    const nextColumn = this.#nextId === undefined ? '' : `, $${all.length}::pg_catalog.text AS next_id`;
+    if (nextId !== undefined) all.push(nextId);
+    const nextColumn = nextId === undefined ? '' : `, $${all.length}::pg_catalog.text AS next_id`;
     const endMark = this.#isOvertaken ? replaceMark(RECEIPT) : REMOVE_MARK;
-    const useMark = this.#nextId === undefined ? endMark : replaceMark('next_id');
+    const useMark = nextId === undefined ? endMark : replaceMark('next_id');
     const isMarked = `(SELECT CASE WHEN ${HAS_MARK} ${isOnServer}
       THEN ${this.#keepsMark ? 'true' : useMark}
       ELSE ${otherwise} END FROM ${callAt(values.length + 1, serverColumn + nextColumn)})`;
-    return rowCountOf(await sendOwn(this.#transaction, statementOf(isMarked), all));
+    return rowCountOf(await this.#query(sendOwnAlone, statementOf(isMarked), all));
   }
 
-  #noteWrite(): void {
-    const [setting, id] = this.#mark;
-    this.#mark = [setting, this.#nextId ?? id];
+  #noteWrite({ mark: [, id], nextId }: Write): void {
     if (this.#keepsMark || this.#scope?.isOpen !== true) return;
     this.#scope.finishedWrites ??= new RemovedMarks();
-    this.#scope.finishedWrites.add(id, this.#isOvertaken && this.#nextId === undefined);
+    this.#scope.finishedWrites.add(id, this.#isOvertaken && nextId === undefined);
   }
 
-  async #assertMarked(): Promise<void> {
-    const result = await sendOwn(this.#transaction, `SELECT 1 AS n FROM ${callAt(1)} WHERE ${HAS_MARK}`, this.#mark);
+  async #assertMarked(mark: Mark): Promise<void> {
+    const result = await this.#query(sendOwnAlone, `SELECT 1 AS n FROM ${callAt(1)} WHERE ${HAS_MARK}`, mark);
     if (rowCountOf(result) === 0) throw new Error(CALL_OUTLIVED);
+  }
+
+  /** @param send is used only in a tracked transaction, which waits for the call */
+  #query(send: typeof sendOwn, text: string, values: readonly AppendValue[]): Promise<unknown> {
+    const transaction = this.#transaction;
+    if (!this.#hasContext) return transaction.query(text, values);
+    const answer = (this.#scope?.isOpen === true ? send : sendOwn)(transaction, text, values);
+    return Promise.resolve(answer).catch((error: unknown) => this.#onFailure(error));
+  }
+
+  #onFailure(error: unknown): never {
+    const phase = this.#scope?.phase;
+    // The statement has followed the COMMIT. The pool may then close the connection, which is not the call's failure.
+    if ((phase === 'committing' || phase === 'committed') && this.#transaction.isOpen?.() === false)
+      throw new Error(CALL_OUTLIVED, { cause: error });
+    // If the adapter hides the mode, this is the only sign that the transaction has nothing to lose.
+    const isReadOnly = this.#isModeHidden && serverErrorOf(error).sqlState === SqlState.READ_ONLY_TRANSACTION;
+    if (!isReadOnly) this.#scope?.noteFailedStatement(error, this.#transaction);
+    throw error;
   }
 }
 
@@ -196,7 +237,7 @@ class RemovedMarks implements FinishedWrites {
   async isAnyUndone(transaction: OutboxTransaction): Promise<boolean> {
     if (transaction.isOpen?.() === false) return false;
     try {
-      await sendOwn(transaction, FAIL_IF_UNDONE, [this.#ids.join(' '), this.#idsWithReceipt.join(' ')]);
+      await sendOwnAlone(transaction, FAIL_IF_UNDONE, [this.#ids.join(' '), this.#idsWithReceipt.join(' ')]);
       return false;
     } catch (error) {
       const { sqlState } = serverErrorOf(error);
@@ -207,15 +248,6 @@ class RemovedMarks implements FinishedWrites {
       throw error;
     }
   }
-}
-
-/**
- * A query hook of the application, such as an audit extension of Prisma, may emit for each statement. If its call for
- * one of ours joined, it would wait for that statement, or cause the next one without end.
- */
-function sendOwn(transaction: OutboxTransaction, text: string, values: readonly AppendValue[]): Promise<unknown> {
-  const send = (): Promise<unknown> => transaction.query(text, values);
-  return scopeContext() === undefined ? send() : withoutTransaction(send);
 }
 
 /** Prisma returns a count, TypeORM the rows, and the others an object with the rows. */

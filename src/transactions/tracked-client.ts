@@ -2,37 +2,15 @@ import type { StagingTransaction } from '../core/index.js';
 import { identityOf } from './current-transaction.js';
 import { runTracked, type RunWork } from './tracked-run.js';
 import { scopeContext, TransactionScope } from './transaction-scope.js';
-
-type Method = (this: unknown, ...args: unknown[]) => unknown;
-
-/** Marks our wrappers. It is registered, because both builds may be loaded. */
-const IS_WRAPPER: unique symbol = Symbol.for('mmmq.tracking-method');
-
-export function isTracked(target: object, name: string): boolean {
-  const method: unknown = Reflect.get(target, name);
-  return typeof method === 'function' && IS_WRAPPER in method;
-}
-
-/** Wraps a method of this one object, unless it is wrapped already. */
-function wrapMethod(target: object, name: string, wrap: (original: Method) => Method): void {
-  const original: unknown = Reflect.get(target, name);
-  if (typeof original !== 'function' || isTracked(target, name)) return;
-  const value = Object.assign(wrap(original as Method), { [IS_WRAPPER]: true });
-  Object.defineProperty(target, name, { value, configurable: true, writable: true });
-}
+import { aroundMethod, type Method, wrapMethod } from './wrap-method.js';
 
 /** Also tracks the clients that a method derives from the target. */
 export function trackResults(target: object, name: string, track: (result: object) => void): void {
-  wrapMethod(
-    target,
-    name,
-    (original) =>
-      function (...args) {
-        const result = original.apply(this, args);
-        if (typeof result === 'object' && result !== null) track(result);
-        return result;
-      },
-  );
+  aroundMethod(target, name, (proceed) => {
+    const result = proceed();
+    if (typeof result === 'object' && result !== null) track(result);
+    return result;
+  });
 }
 
 /** Where a method takes its callback. */
@@ -98,8 +76,7 @@ function follow(receiver: StagingTransaction, open: (run: RunWork) => unknown): 
 
 /** The caller's open scope, if it is inside this transaction of a tracked client. */
 export function clientScopeOf(transaction: StagingTransaction): TransactionScope | undefined {
-  let scope = scopeContext()?.scope;
-  while (scope?.phase === 'committed') scope = scope.parent;
+  const scope = scopeContext()?.scope?.innermostUncommitted;
   if (scope?.isOpen !== true) return undefined;
   for (let outer: TransactionScope | undefined = scope; outer?.clientHandle !== undefined; outer = outer.parent) {
     if (identityOf(outer.clientHandle) === identityOf(transaction)) return scope;

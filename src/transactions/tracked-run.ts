@@ -42,12 +42,20 @@ export async function runTracked(
     scope.clientHandle = clientHandle ?? innerHandle;
     return scope.run(work);
   };
+  const outer = parent === undefined ? scopeContext()?.scope?.connection : undefined;
   let hasSucceeded = false;
   try {
     if (parent !== undefined) await scope.prepareSavepoint();
     const result = await inScopeContext(hooks, () => open(run));
+    // A hook's statement has failed when COMMIT was on its way. So that has rolled back, whatever the library reports.
+    const { ownFailure } = scope.connection;
+    if (parent === undefined && scope.phase === 'committing' && ownFailure.mayHaveAborted) throw ownFailure.error;
     hasSucceeded = true;
+    if (outer !== undefined) outer.hasInnerCommit = true;
     return result;
+  } catch (error) {
+    // The scope has already chosen the error of failed work.
+    throw scope.phase === 'rolled back' ? error : scope.errorFor(error, true);
   } finally {
     scope.end(hasSucceeded);
   }

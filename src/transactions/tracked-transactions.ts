@@ -5,7 +5,7 @@ import { isPrismaClient, trackPrisma } from './libraries/prisma.js';
 import { hasMethod } from './libraries/recognition.js';
 import { isDataSource, trackDataSource } from './libraries/typeorm.js';
 import { clientScopeOf } from './tracked-client.js';
-import { TransactionScope } from './transaction-scope.js';
+import { scopeContext, TransactionScope } from './transaction-scope.js';
 import { withoutOptOut } from './without-transaction.js';
 
 /**
@@ -26,10 +26,18 @@ export async function withTransaction<Result>(
   }
   const parent = clientScopeOf(transaction);
   const scope = new TransactionScope({ kind: 'withTransaction', transaction }, parent);
-  const result = await withoutOptOut(() => scope.run(work));
-  // A tracked client learns the outcome, so later calls can follow it.
-  if (parent !== undefined) scope.end(true);
-  return result;
+  try {
+    const result = await withoutOptOut(() => scope.run(work));
+    // A tracked client learns the outcome, so later calls can follow it.
+    if (parent !== undefined) scope.end(true);
+    return result;
+  } catch (error) {
+    // The caller may be in the same transaction, and catch this error.
+    const outer = scopeContext()?.scope;
+    if (outer?.isOpen === true && outer.watchesStatements)
+      outer.connection.ownFailure.adopt(scope.connection.ownFailure);
+    throw error;
+  }
 }
 
 /**

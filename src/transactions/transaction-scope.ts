@@ -2,7 +2,14 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 // Unlike the globals, these keep running under Jest's fake timers.
 import { clearTimeout, setTimeout } from 'node:timers';
 import { setImmediate } from 'node:timers/promises';
+import { serverErrorOf } from '../common/postgres/database-errors.js';
 import { ErrorCode, MmmqError, type StagingTransaction } from '../core/index.js';
+import { identityOf } from './current-transaction.js';
+import { warnOfCallAfterInnerCommit } from './discard-warnings.js';
+import { isOwnError } from './error-causes.js';
+import { OwnFailure } from './own-statements.js';
+import type { OutboxTransaction } from './transaction.port.js';
+import { ignoreIfUnhandled, reportIfUnhandled } from './unhandled-rejections.js';
 
 /** Who has opened a scope. That decides where a call gets its handle. */
 export type ScopeSource =
@@ -38,6 +45,9 @@ interface Connection {
   /** The calls that may still send a statement. */
   readonly writes: Set<Promise<unknown>>;
   readonly savepoints: Set<TransactionScope>;
+  readonly ownFailure: OwnFailure;
+  /** Whether the work has opened a separate transaction, and that has committed. */
+  hasInnerCommit?: boolean;
 }
 
 /** The writes that have succeeded in a scope. */
@@ -55,13 +65,13 @@ const SAVEPOINT_WAIT_MS = 1_000;
 
 const CONTEXTS: unique symbol = Symbol.for('mmmq.transaction-scopes');
 /** Shared by both builds, because the application may open a scope with the other one. */
-const shared = globalThis as { [CONTEXTS]?: AsyncLocalStorage<ScopeContext> };
+const shared = globalThis as { [CONTEXTS]?: AsyncLocalStorage<ScopeContext | undefined> };
 
 export function scopeContext(): ScopeContext | undefined {
   return shared[CONTEXTS]?.getStore();
 }
 
-export function inScopeContext<Result>(context: ScopeContext, work: () => Result): Result {
+export function inScopeContext<Result>(context: ScopeContext | undefined, work: () => Result): Result {
   shared[CONTEXTS] ??= new AsyncLocalStorage();
   return shared[CONTEXTS].run(context, work);
 }
@@ -70,14 +80,19 @@ export function inScopeContext<Result>(context: ScopeContext, work: () => Result
 export class TransactionScope {
   /** Set inside a transaction of a tracked client. */
   clientHandle: StagingTransaction | undefined;
+  /** The handle that a call has got from `currentTransaction`. */
+  currentHandle: StagingTransaction | undefined;
   hasJoinedCalls = false;
+  /** Set if the library has begun to roll back, which it reports only after its hooks. */
+  isRollingBack = false;
   /** Set by the first write. */
   finishedWrites: FinishedWrites | undefined;
   /** The handle with which {@link finishedWrites} are checked before the commit. */
   #checkedHandle: StagingTransaction | undefined;
   #phase: Phase = 'open';
   #hasWorkEnded = false;
-  #failure: { readonly error: unknown } | undefined;
+  #hasCallAfterInnerCommit = false;
+  #failure: { readonly error: unknown; readonly isThrown?: boolean } | undefined;
   #workContext: AsyncResource | undefined;
   readonly #calls = new Set<Promise<unknown>>();
   readonly #endListeners: (() => void)[] = [];
@@ -89,7 +104,7 @@ export class TransactionScope {
     readonly parent?: TransactionScope,
   ) {
     this.clientHandle = parent?.clientHandle;
-    this.#connection = parent?.connection ?? { writes: new Set(), savepoints: new Set() };
+    this.#connection = parent?.connection ?? { writes: new Set(), savepoints: new Set(), ownFailure: new OwnFailure() };
   }
 
   get phase(): Phase {
@@ -105,11 +120,38 @@ export class TransactionScope {
     return this.#phase === 'open' && (this.parent?.isOpen ?? true);
   }
 
-  /** Await it before the SAVEPOINT. An earlier call would otherwise write after it, and be undone with it. */
+  /** This scope, or after a savepoint's release the one around it. It is undefined after the commit. */
+  get innermostUncommitted(): TransactionScope | undefined {
+    return this.#phase === 'committed' ? this.parent?.innermostUncommitted : this;
+  }
+
+  /** The inbox checks the result of its COMMIT itself. */
+  get watchesStatements(): boolean {
+    return this.source.kind !== 'inbox';
+  }
+
+  /** Whether a handle is that of this scope. It is undefined if that is not known. */
+  isIn(transaction: StagingTransaction): boolean | undefined {
+    const handle = this.#handle;
+    return handle && identityOf(handle) === identityOf(transaction);
+  }
+
+  get #handle(): OutboxTransaction | undefined {
+    const { source } = this;
+    return 'transaction' in source ? source.transaction : (this.currentHandle ?? this.clientHandle);
+  }
+
+  /**
+   * Await it before the SAVEPOINT. An earlier call would otherwise write after it, and be undone with it.
+   * @throws if a call has aborted the transaction. After a failed SAVEPOINT, TypeORM would roll back the level around
+   * it, and the application's next statements could commit on their own.
+   */
   async prepareSavepoint(): Promise<void> {
     const { writes, savepoints } = this.#connection;
     while (writes.size > 0) await Promise.all(writes);
     savepoints.add(this);
+    const { parent } = this;
+    if (parent?.isOpen === true && this.#connection.ownFailure.mayHaveAborted) await parent.#assertNotAborted();
   }
 
   /** Runs the application's work, and then waits for its calls. The transaction must roll back if this rejects. */
@@ -121,29 +163,43 @@ export class TransactionScope {
         return work();
       });
     } catch (error) {
-      this.#failure = { error };
+      this.#failure = { error, isThrown: true };
     }
     this.#hasWorkEnded = true;
-    this.#checkWritesIfIdle();
+    this.#checkIfIdle();
     while (this.#calls.size > 0 && this.#failure === undefined) {
       await Promise.all(this.#calls);
       // The code that has awaited a call may make its next one.
       await setImmediate();
-      this.#checkWritesIfIdle();
+      this.#checkIfIdle();
     }
     if (this.#failure === undefined) {
       if (this.#phase === 'open') this.#phase = 'committing';
       return result as Result;
     }
-    this.#phase = 'rolled back';
+    this.#rollBack();
     // After the rollback, their statements would reach the connection's next user.
-    await Promise.all(this.#calls);
-    throw this.#failure.error;
+    while (this.#calls.size > 0) await Promise.all(this.#calls);
+    throw this.errorFor(this.#failure.error, this.#failure.isThrown);
+  }
+
+  /**
+   * What the transaction rejects with.
+   * @param isThrown whether the application or its library has thrown the error
+   */
+  errorFor(error: unknown, isThrown = false): unknown {
+    const { ownFailure } = this.#connection;
+    const reported = ownFailure.errorFor(error);
+    // A savepoint that has outlived its transaction only passes the error of a call on.
+    if (this.parent?.isOpen === false) return reported;
+    // Calls that share a statement also share its error.
+    return reportIfUnhandled(reported, !isThrown || reported !== error || reported === ownFailure.error);
   }
 
   /** @param hasSucceeded what the library reports. Knex reports success after the work has called `rollback()`. */
   end(hasSucceeded: boolean): void {
-    this.#phase = hasSucceeded && this.#phase === 'committing' ? 'committed' : 'rolled back';
+    if (hasSucceeded && this.#phase === 'committing') this.#phase = 'committed';
+    else this.#rollBack();
     this.#connection.savepoints.delete(this);
     for (const listener of this.#endListeners.splice(0)) listener();
   }
@@ -163,10 +219,38 @@ export class TransactionScope {
    */
   require(promise: Promise<unknown>, handle?: StagingTransaction): void {
     this.#checkedHandle ??= handle;
-    keepUntilSettled(
-      this.#calls,
-      promise.catch((error: unknown) => this.#fail(error)),
-    );
+    const onFailure = (error: unknown): void => {
+      this.#connection.ownFailure.noteCallError(error);
+      if (isOwnError(error)) ignoreIfUnhandled(error);
+      this.#fail(error);
+    };
+    keepUntilSettled(this.#calls, promise.catch(onFailure));
+  }
+
+  /** Like {@link require}, for a statement whose call has ended. A savepoint waits for it too. */
+  requireWrite(statement: Promise<unknown>, transaction: OutboxTransaction): void {
+    if (this.#phase !== 'open' && this.parent !== undefined) return this.parent.requireWrite(statement, transaction);
+    keepUntilSettled(this.#connection.writes, statement);
+    this.require(statement);
+    if (this.#phase === 'committing') this.#checkAfterHooks(transaction);
+  }
+
+  /** Call it if one of mmmq's statements has failed, before its call rejects. */
+  noteFailedStatement(error: unknown, transaction: OutboxTransaction): void {
+    const { ownFailure } = this.#connection;
+    if (!this.watchesStatements) return;
+    if (this.#phase !== 'committing') {
+      ownFailure.note(error, transaction);
+      // Only these scopes do not see a savepoint, so they have no `prepareSavepoint`.
+      if (this.source.kind === 'withTransaction' && this.clientHandle === undefined)
+        transaction.checkBefore?.('savepoint', async () => (this.isOpen ? this.#assertNotAborted() : undefined));
+      return;
+    }
+    // In a hook, no later check may be possible. So only a certain failure of this very transaction counts.
+    const isCertain = serverErrorOf(error).sqlState !== undefined && transaction.isOpen?.() !== false;
+    if (!isCertain || this.isIn(transaction) !== true) return;
+    ownFailure.note(error, transaction);
+    if (this.parent === undefined) this.#checkAfterHooks(transaction);
   }
 
   /**
@@ -175,14 +259,18 @@ export class TransactionScope {
    */
   track<Result>(start: () => Promise<Result>, errorIn?: (result: Result) => unknown): Promise<Result> {
     const onFailure = async (reason: unknown): Promise<void> => {
+      // The transaction may recover with a savepoint, but it must not then commit without a call that nobody handles.
+      if (this.#connection.ownFailure.noteCallError(reason)) ignoreIfUnhandled(reason, () => this.#fail(reason));
       // An invalid call fails at once. If it is the last statement of the work, the work must end first.
       await setImmediate();
-      if (!this.#hasWorkEnded) return;
+      if (!this.#hasWorkEnded && this.isOpen) return;
       this.#fail(reason);
       // The transaction reports the failure, so it must not also end the process.
+      ignoreIfUnhandled(reason);
       told.catch(() => undefined);
     };
     this.hasJoinedCalls = true;
+    if (this.#connection.hasInnerCommit === true) this.#noteCallAfterInnerCommit();
     const call = this.#outsideSavepoints(start);
     const checked = call.then((result) => {
       const error = errorIn?.(result);
@@ -193,12 +281,30 @@ export class TransactionScope {
     return told;
   }
 
+  #checkIfIdle(): void {
+    if (this.#calls.size > 0 || this.#failure !== undefined || !this.isOpen) return;
+    if (this.#connection.ownFailure.mayHaveAborted) this.require(this.#assertNotAborted());
+    else this.#checkWrites();
+  }
+
+  #checkAfterHooks(transaction: OutboxTransaction): void {
+    transaction.checkBefore?.('commit', async () => {
+      if (this.#phase !== 'committing') return;
+      await Promise.all(this.#calls);
+      if (this.#failure !== undefined) throw this.#failure.error;
+      await this.#assertNotAborted();
+    });
+  }
+
+  #assertNotAborted(): Promise<void> {
+    return this.inWorkContext(() => this.#connection.ownFailure.assertNotAborted(this.#handle));
+  }
+
   /** The check costs a statement. So it is made only for an `emit`, which no caller can await before a savepoint. */
-  #checkWritesIfIdle(): void {
+  #checkWrites(): void {
     const { finishedWrites } = this;
     const handle = this.#checkedHandle;
     if (handle === undefined || finishedWrites === undefined) return;
-    if (this.#calls.size > 0 || this.#failure !== undefined || !this.isOpen) return;
     this.#checkedHandle = undefined;
     const check = async (): Promise<void> => {
       if (!(await finishedWrites.isAnyUndone(handle))) return;
@@ -210,6 +316,16 @@ export class TransactionScope {
 
   #fail(error: unknown): void {
     this.#failure ??= { error };
+  }
+
+  #rollBack(): void {
+    this.#phase = 'rolled back';
+    if (this.#hasCallAfterInnerCommit) warnOfCallAfterInnerCommit();
+  }
+
+  #noteCallAfterInnerCommit(): void {
+    this.#hasCallAfterInnerCommit = true;
+    if (this.parent !== undefined) this.parent.#noteCallAfterInnerCommit();
   }
 
   /** Starts a call when no other branch has a savepoint open, whose rollback would undo the call's write. */

@@ -18,6 +18,17 @@ export interface OutboxTransaction {
   identity?(): unknown;
   /** @internal True if a statement is sent only after the one before it has been answered. */
   readonly answersOneByOne?: boolean;
+  /** @internal True if the statements of one tick form a batch, which ends at its first failure. */
+  readonly batchesEachTick?: boolean;
+  /** @internal True if the library awaits the application's hooks before it reports the outcome of a commit. */
+  readonly awaitsCommitHooks?: boolean;
+  /**
+   * @internal Makes the library await the check before each COMMIT or savepoint, and fail if that rejects. It replaces
+   * an earlier check.
+   */
+  checkBefore?(step: 'commit' | 'savepoint', check: () => Promise<void>): void;
+  /** @internal The stream that occupies the connection. */
+  activeStream?(): object | undefined;
   /** @internal Grows as a nested transaction begins. For a library whose savepoint can overtake earlier statements. */
   nestingDepth?(): number;
 }

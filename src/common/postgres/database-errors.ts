@@ -15,6 +15,11 @@ export const SqlState = {
   NO_TABLE: '42P01',
 } as const;
 
+/** Whether the state is that of a serialization failure or a deadlock, after which a transaction can be retried. */
+export function isConflictState(sqlState: string | undefined): boolean {
+  return sqlState === '40001' || sqlState === '40P01';
+}
+
 /** The states for a relation, function or other object that exists already. */
 export const NAME_TAKEN: readonly string[] = ['42P07', '42710', '42723'];
 

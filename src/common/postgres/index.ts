@@ -1,5 +1,12 @@
 export { DatabaseClock, type DatedRows } from './database-clock.js';
-export { CommitFailedError, isDatabaseOutage, NAME_TAKEN, serverErrorOf, SqlState } from './database-errors.js';
+export {
+  CommitFailedError,
+  isConflictState,
+  isDatabaseOutage,
+  NAME_TAKEN,
+  serverErrorOf,
+  SqlState,
+} from './database-errors.js';
 export { KnownServer, OtherServerError } from './known-server.js';
 export { STARTUP_WAIT, whenAvailable } from './database-wait.js';
 export { migrateSchema, NON_MIGRATION_FILE, type MigrationSet } from './migrate-schema.js';

@@ -1,5 +1,6 @@
 import { runTracked } from '../tracked-run.js';
 import { scopeContext, type TransactionScope } from '../transaction-scope.js';
+import { isDataSource, openConnectionsOutside, watchRollback } from './typeorm.js';
 
 type Work = (...args: unknown[]) => Promise<unknown>;
 type SetClient = (client?: unknown) => void;
@@ -22,8 +23,11 @@ export interface ClsAdapter {
 /** The given adapter is not changed. */
 export function trackedAdapter<Adapter extends ClsAdapter>(adapter: Adapter): Adapter {
   if (IS_TRACKED in adapter) return adapter;
-  const optionsFactory = (...args: never[]): AdapterOptions =>
-    trackedOptions(adapter.optionsFactory(...args) as AdapterOptions);
+  const optionsFactory = (...args: never[]): AdapterOptions => {
+    const [connection]: unknown[] = args;
+    if (isDataSource(connection)) openConnectionsOutside(connection as object);
+    return trackedOptions(adapter.optionsFactory(...args) as AdapterOptions);
+  };
   return new Proxy(Object.create(adapter, { [IS_TRACKED]: { value: true } }) as Adapter, {
     get(_wrapper, name) {
       if (name === 'optionsFactory') return optionsFactory;
@@ -64,6 +68,7 @@ function tracked(wrap: Wrap, isSavepoint: boolean): Wrap {
     const source = { kind: 'trackTransactions', withClient: isSavepoint ? undefined : withClient } as const;
     const keepClient: SetClient = (given) => {
       client = given ?? client;
+      watchRollback(given);
       setClient(given);
     };
     return runTracked(source, parent, async (run) => {

@@ -1,6 +1,8 @@
+import { nextTurn } from '../../common/async/index.js';
 import { CALL_OUTLIVED, wrongHandle } from '../no-transaction.js';
-import { type CallbackPosition, isTracked, trackCallbacks, trackResults } from '../tracked-client.js';
+import { type CallbackPosition, trackCallbacks, trackResults } from '../tracked-client.js';
 import type { OutboxTransaction } from '../transaction.port.js';
+import { isWrapped } from '../wrap-method.js';
 import { failing, fieldOf, startNow } from './handles.js';
 import { hasMethod } from './recognition.js';
 import { templateOf } from './sql-template.js';
@@ -56,9 +58,12 @@ function prismaClientTransaction(transaction: PrismaTransaction): OutboxTransact
       // Prisma delays each statement by a tick, so the rollback of a nested transaction can get ahead of a call's mark.
       // After one more round trip, such a rollback has finished.
       await run('SELECT 1', []);
+      // The application's next statement follows the same response. In one batch, its failure would skip ours.
+      await nextTurn();
       if (depthOf() < 0) throw new Error(CALL_OUTLIVED);
       return run(text, values);
     },
+    batchesEachTick: true,
     isOpen: () => !hasMethod(transaction, '$connect'),
     identity: () => transaction,
     nestingDepth: () => scope?.scopeState?.stack?.length ?? 0,
@@ -110,7 +115,7 @@ export function trackPrisma(client: object): void {
   if (!hasMethod(client, '$transaction')) return trackPrisma8(client);
   // Only the first client has `$on`. Its extensions and each `tx` inherit its methods, so they are tracked too.
   if (hasMethod(client, '$on')) trackCallbacks(client, OPEN_TRANSACTION, prismaTransaction, CALLBACK_FIELD);
-  if (isTracked(client, OPEN_TRANSACTION)) return;
+  if (isWrapped(client, OPEN_TRANSACTION)) return;
   // An extension may pass the call on to its base, which is not ours to change.
   trackCallbacks(client, '$transaction', prismaTransaction);
   // An extended client inherits from the first client, and not from the one that it extends.

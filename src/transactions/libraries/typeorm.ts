@@ -1,6 +1,9 @@
 import { wrongHandle } from '../no-transaction.js';
 import { trackCallbacks, trackResults } from '../tracked-client.js';
+import { inScopeContext, scopeContext } from '../transaction-scope.js';
 import type { OutboxTransaction } from '../transaction.port.js';
+import { withoutOptOut } from '../without-transaction.js';
+import { aroundMethod } from '../wrap-method.js';
 import { failing, fieldOf, PLAIN_QUERY } from './handles.js';
 import { hasMethod, hasMethodOf } from './recognition.js';
 
@@ -16,9 +19,35 @@ export function typeOrmTransaction(manager: TypeOrmManager): OutboxTransaction {
   return {
     query: (text, values) => manager.query(text, [...values]),
     answersOneByOne: true,
-    identity: () => fieldOf(manager, 'queryRunner') ?? manager,
-    isOpen: () => fieldOf(fieldOf(manager, 'queryRunner') ?? manager, 'isTransactionActive') === true,
+    awaitsCommitHooks: true,
+    identity: () => runnerOf(manager),
+    isOpen: () => isActive(runnerOf(manager)),
+    checkBefore: (step, check) => checkBefore(runnerOf(manager), step, check),
+    activeStream: () => streamOf(fieldOf(runnerOf(manager), 'databaseConnection')),
   };
+}
+
+function runnerOf(manager: unknown): object {
+  return (fieldOf(manager, 'queryRunner') ?? manager) as object;
+}
+
+function isActive(runner: object): boolean {
+  return fieldOf(runner, 'isTransactionActive') === true;
+}
+
+/** A runner can serve many transactions, but is wrapped once. So the wrapper reads its check from the runner. */
+function checkBefore(runner: object, step: 'commit' | 'savepoint', check: () => Promise<void>): void {
+  const key = Symbol.for(`mmmq.check-before-${step}`);
+  Object.defineProperty(runner, key, { value: check, configurable: true });
+  const checked = (proceed: () => unknown): unknown => (Reflect.get(runner, key) as typeof check)().then(proceed);
+  if (step === 'savepoint') aroundMethod(fieldOf(runner, 'manager') ?? {}, 'transaction', checked);
+  else aroundMethod(runner, 'query', (query, [text]) => (text === 'COMMIT' ? checked(query) : query()));
+}
+
+/** @param client of `pg`, whose newer versions warn if `activeQuery` is read */
+function streamOf(client: unknown): object | undefined {
+  const query = fieldOf(client, fieldOf(client, '_activeQuery') === undefined ? 'activeQuery' : '_activeQuery');
+  return hasMethod(query, 'read') ? (query as object) : undefined;
 }
 
 export function isDataSource(value: unknown): boolean {
@@ -30,7 +59,49 @@ export function isDataSource(value: unknown): boolean {
  * query runner. `dataSource.transaction` is left alone, because `typeorm-transactional` replaces it.
  */
 export function trackDataSource(dataSource: object): void {
-  const track = (manager: object): void => trackCallbacks(manager, 'transaction', typeOrmTransaction);
+  const adapt = (manager: TypeOrmManager): OutboxTransaction => {
+    watchRollback(manager);
+    return typeOrmTransaction(manager);
+  };
+  const track = (manager: object): void => trackCallbacks(manager, 'transaction', adapt);
   track(fieldOf(dataSource, 'manager') as object);
   trackResults(dataSource, 'createEntityManager', track);
+  openConnectionsOutside(dataSource);
+}
+
+/**
+ * TypeORM awaits the hooks of a rollback before it reports a failed commit. Meanwhile, its runner looks as it does
+ * after a commit.
+ * @param manager anything but a manager or a runner of TypeORM is left alone
+ */
+export function watchRollback(manager: unknown): void {
+  const runner = runnerOf(manager);
+  if (!hasMethod(runner, 'rollbackTransaction') || !hasMethod(runner, 'createTable')) return;
+  aroundMethod(runner, 'rollbackTransaction', (rollBack) => {
+    const { scope, isHook } = scopeContext() ?? {};
+    if (scope !== undefined && isHook === true && isActive(runner)) scope.isRollingBack = true;
+    return rollBack();
+  });
+}
+
+/**
+ * Every event of a socket has the asynchronous context in which that was opened. Long after a rollback, another
+ * request's stream or notification would then look like a part of that transaction.
+ */
+export function openConnectionsOutside(dataSource: object): void {
+  const driver = fieldOf(dataSource, 'driver');
+  if (fieldOf(driver, 'postgres') === undefined) return;
+  aroundMethod(driver as object, 'connect', outsideTransactions);
+  for (const name of ['obtainMasterConnection', 'obtainSlaveConnection'])
+    aroundMethod(driver as object, name, async (obtain) => {
+      const obtained = await outsideTransactions(obtain);
+      const release: unknown = Array.isArray(obtained) ? obtained[1] : undefined;
+      if (typeof release !== 'function') return obtained;
+      // If the pool discards the connection, it opens another for the next caller that waits.
+      return (obtained as unknown[]).with(1, (...args: unknown[]) => outsideTransactions(() => release(...args)));
+    });
+}
+
+function outsideTransactions(work: () => unknown): unknown {
+  return withoutOptOut(() => (scopeContext() === undefined ? work() : inScopeContext(undefined, work)));
 }

@@ -1,0 +1,64 @@
+import { ignore } from '../common/async/index.js';
+import { errorMessage } from '../core/index.js';
+import { warnOfIgnoredRejection } from './discard-warnings.js';
+import { causesOf, isObject } from './error-causes.js';
+import { aroundMethod } from './wrap-method.js';
+
+/*
+ * A call rejects if its transaction fails. Storing nothing is the right result then, so it must not end the process.
+ *
+ * A handler on the call's promise is not enough, because an async method that nobody awaits passes the error on to a
+ * promise of its own. The call cannot resolve instead, because an application may catch the error and fall back. And a
+ * listener for `unhandledRejection` would keep the process alive after every other error too. So `process.emit` is
+ * wrapped, and drops that event for these errors only.
+ */
+
+const IGNORED: unique symbol = Symbol.for('mmmq.ignored-rejections');
+/** What to do after ignoring the error of a call. It is null for the error of a transaction. Both builds share it. */
+const shared = globalThis as { [IGNORED]?: WeakMap<object, (() => void) | null> };
+
+/**
+ * For the error of a call whose transaction has failed. It also covers each error that has this one as a cause.
+ * @param onIgnored is called if nobody has handled the error
+ */
+export function ignoreIfUnhandled(error: unknown, onIgnored: () => void = ignore): void {
+  if (!isObject(error)) return;
+  const ignored = (shared[IGNORED] ??= new WeakMap());
+  if (!ignored.has(error)) ignored.set(error, onIgnored);
+  // Each time, because a library that has wrapped the method before us may have restored its original.
+  aroundMethod(process, 'emit', filterEvent);
+}
+
+function filterEvent(emit: () => unknown, [event, reason]: readonly unknown[]): unknown {
+  const onIgnored = event === 'unhandledRejection' ? reactionTo(reason) : undefined;
+  if (onIgnored === undefined) return emit();
+  onIgnored();
+  warnOfIgnoredRejection(errorMessage(reason));
+  return true;
+}
+
+/**
+ * For the error of a transaction, which may be that of a call, or have it as a cause. If nobody awaits the transaction,
+ * its rejection must stay an unhandled one.
+ * @param isOfCall whether a call that nobody awaits may reject with the same object
+ * @returns the error, or a copy of it
+ */
+export function reportIfUnhandled(error: unknown, isOfCall: boolean): unknown {
+  if (reactionTo(error) === undefined) return error;
+  const own = isOfCall ? copyOf(error as Error) : (error as Error);
+  shared[IGNORED]?.set(own, null);
+  return own;
+}
+
+/** The outermost error that is known decides. */
+function reactionTo(error: unknown): (() => void) | undefined {
+  const ignored = shared[IGNORED];
+  const known = causesOf(error).find((cause) => ignored?.has(cause));
+  return (known && ignored?.get(known)) ?? undefined;
+}
+
+function copyOf(error: Error): Error {
+  const copy = Object.setPrototypeOf(new Error(), Object.getPrototypeOf(error) as object) as Error;
+  const { stack: _accessor, ...fields } = Object.getOwnPropertyDescriptors(error);
+  return Object.assign(Object.defineProperties(copy, fields), { stack: error.stack });
+}
