@@ -179,7 +179,7 @@ export const LANES = {
   },
   postgres: {
     include: ['test/outbox/', 'test/postgres/', POSTGRES_SPECS],
-    builds: ['package'],
+    builds: ['package', 'oldest libraries'],
     needs: ['pgbouncer', 'postgres'],
     engine: 'postgres',
   },

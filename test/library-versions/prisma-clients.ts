@@ -7,7 +7,7 @@ import { load, NODE_MODULES } from './library-set.js';
 
 const require = createRequire(import.meta.url);
 
-const isPrisma6 = (): boolean => require(join(NODE_MODULES, 'prisma/package.json')).version.startsWith('6.');
+export const isPrisma6 = (): boolean => require(join(NODE_MODULES, 'prisma/package.json')).version.startsWith('6.');
 
 /** Prisma 6 needs both settings to run without its native engine, and Prisma 7 rejects the URL. */
 const schemaOf = (output: string, isVersion6: boolean): string => `
@@ -38,6 +38,8 @@ export interface PrismaClient {
 export interface Generated {
   readonly client: PrismaClient;
   readonly directory: string;
+  /** Returns a further client, with a pool of its own. */
+  connect(): PrismaClient;
 }
 
 /** The generator needs no engine, so this environment stops it from downloading one. */
@@ -66,8 +68,9 @@ export async function generate(url: string, pool: object = {}): Promise<Generate
       env: GENERATOR_ENV,
     },
   );
-  const adapter = new PrismaPg({ connectionString: url, ...pool });
-  return { client: new (require(output).PrismaClient)({ adapter }), directory };
+  const connect = (): PrismaClient =>
+    new (require(output).PrismaClient)({ adapter: new PrismaPg({ connectionString: url, ...pool }) });
+  return { client: connect(), directory, connect };
 }
 
 export async function close({ client, directory }: Generated): Promise<void> {

@@ -15,7 +15,7 @@ import {
   prismaTransaction,
   sequelizeTransaction,
   typeOrmTransaction,
-} from '../../src/transactions/index.js';
+} from '../../src/index.js';
 import { available, load } from '../library-versions/library-set.js';
 import { close, generate, openPrisma8, type PrismaClient } from '../library-versions/prisma-clients.js';
 
