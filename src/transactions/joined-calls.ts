@@ -270,7 +270,7 @@ function rejectAsRolledBack(scope: TransactionScope): Promise<never> {
 
 /** Storing nothing is the right result of a rollback, so a call that nobody awaits must not end the process. */
 function discard(scope: TransactionScope, problem: string): Promise<never> {
-  if (scope.connection.hasInnerCommit === true) warnOfCallAfterInnerCommit();
+  if (scope.connection.hasInnerCommit) warnOfCallAfterInnerCommit();
   else warnOfLateCall();
   const error = new MmmqError(ErrorCode.INVALID_VALUE, problem);
   ignoreIfUnhandled(error);

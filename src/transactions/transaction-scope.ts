@@ -1,13 +1,12 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
-// Unlike the globals, these keep running under Jest's fake timers.
-import { clearTimeout, setTimeout } from 'node:timers';
+// Unlike the global, this keeps running under Jest's fake timers.
 import { setImmediate } from 'node:timers/promises';
 import { serverErrorOf } from '../common/postgres/database-errors.js';
 import { ErrorCode, MmmqError, type StagingTransaction } from '../core/index.js';
 import { identityOf } from './current-transaction.js';
 import { warnOfCallAfterInnerCommit } from './discard-warnings.js';
 import { isOwnError } from './error-causes.js';
-import { OwnFailure } from './own-statements.js';
+import { keepUntilSettled, ScopeConnection } from './scope-connection.js';
 import type { OutboxTransaction } from './transaction.port.js';
 import { ignoreIfUnhandled, reportIfUnhandled } from './unhandled-rejections.js';
 
@@ -40,16 +39,6 @@ export interface ScopeContext {
   shareHandle?: ((handle: StagingTransaction) => void) | undefined;
 }
 
-/** What a transaction and its savepoints share. */
-interface Connection {
-  /** The calls that may still send a statement. */
-  readonly writes: Set<Promise<unknown>>;
-  readonly savepoints: Set<TransactionScope>;
-  readonly ownFailure: OwnFailure;
-  /** Whether the work has opened a separate transaction, and that has committed. */
-  hasInnerCommit?: boolean;
-}
-
 /** The writes that have succeeded in a scope. */
 export interface FinishedWrites {
   /** @param hasReceipt whether the write has left a value in the transaction, which must still be there */
@@ -59,9 +48,6 @@ export interface FinishedWrites {
 }
 
 const UNDONE = 'the rollback of a nested transaction has undone an event or a job of the outer one';
-
-/** How long a call waits for the savepoint of another branch. That branch may be waiting for the call. */
-const SAVEPOINT_WAIT_MS = 1_000;
 
 const CONTEXTS: unique symbol = Symbol.for('mmmq.transaction-scopes');
 /** Shared by both builds, because the application may open a scope with the other one. */
@@ -96,7 +82,7 @@ export class TransactionScope {
   #workContext: AsyncResource | undefined;
   readonly #calls = new Set<Promise<unknown>>();
   readonly #endListeners: (() => void)[] = [];
-  readonly #connection: Connection;
+  readonly #connection: ScopeConnection;
 
   /** @param parent the scope in which this one is a savepoint */
   constructor(
@@ -104,14 +90,14 @@ export class TransactionScope {
     readonly parent?: TransactionScope,
   ) {
     this.clientHandle = parent?.clientHandle;
-    this.#connection = parent?.connection ?? { writes: new Set(), savepoints: new Set(), ownFailure: new OwnFailure() };
+    this.#connection = parent?.connection ?? new ScopeConnection();
   }
 
   get phase(): Phase {
     return this.#phase;
   }
 
-  get connection(): Connection {
+  get connection(): ScopeConnection {
     return this.#connection;
   }
 
@@ -142,14 +128,12 @@ export class TransactionScope {
   }
 
   /**
-   * Await it before the SAVEPOINT. An earlier call would otherwise write after it, and be undone with it.
+   * Await it before the SAVEPOINT.
    * @throws if a call has aborted the transaction. After a failed SAVEPOINT, TypeORM would roll back the level around
    * it, and the application's next statements could commit on their own.
    */
   async prepareSavepoint(): Promise<void> {
-    const { writes, savepoints } = this.#connection;
-    while (writes.size > 0) await Promise.all(writes);
-    savepoints.add(this);
+    await this.#connection.addSavepoint(this);
     const { parent } = this;
     if (parent?.isOpen === true && this.#connection.ownFailure.mayHaveAborted) await parent.#assertNotAborted();
   }
@@ -200,7 +184,7 @@ export class TransactionScope {
   end(hasSucceeded: boolean): void {
     if (hasSucceeded && this.#phase === 'committing') this.#phase = 'committed';
     else this.#rollBack();
-    this.#connection.savepoints.delete(this);
+    this.#connection.removeSavepoint(this);
     for (const listener of this.#endListeners.splice(0)) listener();
   }
 
@@ -230,7 +214,7 @@ export class TransactionScope {
   /** Like {@link require}, for a statement whose call has ended. A savepoint waits for it too. */
   requireWrite(statement: Promise<unknown>, transaction: OutboxTransaction): void {
     if (this.#phase !== 'open' && this.parent !== undefined) return this.parent.requireWrite(statement, transaction);
-    keepUntilSettled(this.#connection.writes, statement);
+    this.#connection.addWrite(statement);
     this.require(statement);
     if (this.#phase === 'committing') this.#checkAfterHooks(transaction);
   }
@@ -270,8 +254,10 @@ export class TransactionScope {
       told.catch(() => undefined);
     };
     this.hasJoinedCalls = true;
-    if (this.#connection.hasInnerCommit === true) this.#noteCallAfterInnerCommit();
-    const call = this.#outsideSavepoints(start);
+    if (this.#connection.hasInnerCommit) this.#noteCallAfterInnerCommit();
+    const call = this.#connection.startWrite(this, start, () =>
+      this.#fail(new MmmqError(ErrorCode.INVALID_VALUE, `${UNDONE}; await that call before the nested transaction`)),
+    );
     const checked = call.then((result) => {
       const error = errorIn?.(result);
       return error === undefined ? undefined : onFailure(error);
@@ -327,50 +313,4 @@ export class TransactionScope {
     this.#hasCallAfterInnerCommit = true;
     if (this.parent !== undefined) this.parent.#noteCallAfterInnerCommit();
   }
-
-  /** Starts a call when no other branch has a savepoint open, whose rollback would undo the call's write. */
-  #outsideSavepoints<Result>(start: () => Promise<Result>): Promise<Result> {
-    const [savepoint] = this.#otherSavepoints();
-    if (savepoint === undefined) return this.#write(start);
-    return new Promise((resolve) => {
-      let hasStarted = false;
-      const timer = setTimeout(() => {
-        hasStarted = true;
-        for (const other of this.#otherSavepoints()) this.#failWith(other);
-        resolve(this.#write(start));
-      }, SAVEPOINT_WAIT_MS);
-      savepoint.onEnd(() => {
-        clearTimeout(timer);
-        if (!hasStarted) resolve(this.#outsideSavepoints(start));
-      });
-    });
-  }
-
-  #otherSavepoints(): TransactionScope[] {
-    return [...this.#connection.savepoints].filter((savepoint) => !isWithin(this, savepoint));
-  }
-
-  #failWith(savepoint: TransactionScope): void {
-    savepoint.onEnd(() => {
-      if (savepoint.phase === 'committed') return;
-      this.#fail(new MmmqError(ErrorCode.INVALID_VALUE, `${UNDONE}; await that call before the nested transaction`));
-    });
-  }
-
-  #write<Result>(start: () => Promise<Result>): Promise<Result> {
-    const writing = new Promise<Result>((resolve) => resolve(start()));
-    keepUntilSettled(this.#connection.writes, writing);
-    return writing;
-  }
-}
-
-function isWithin(scope: TransactionScope | undefined, outer: TransactionScope): boolean {
-  return scope !== undefined && (scope === outer || isWithin(scope.parent, outer));
-}
-
-/** The set's promises never reject. */
-function keepUntilSettled(set: Set<Promise<unknown>>, promise: Promise<unknown>): void {
-  const remove = (): boolean => set.delete(settled);
-  const settled = promise.then(remove, remove);
-  set.add(settled);
 }
