@@ -67,6 +67,8 @@ async function compile(commit: string, directory: string): Promise<void> {
       module: path.endsWith('.cts') ? { type: 'commonjs', exportInteropAnnotation: true } : { type: 'es6' },
     });
     await writeFile(join(directory, path.replace(/ts$/, 'js')), code);
+    // Every file of such a folder runs, so each migration would run twice.
+    if (path.includes('/migrations/')) await rm(join(directory, path));
   }
   // The build bundles this file. Without it, a directory's owner could not move its jobs to a thread.
   if (files.includes(`${THREAD}.ts`))
