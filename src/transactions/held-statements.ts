@@ -6,16 +6,17 @@ import { CALL_OUTLIVED } from './no-transaction.js';
 import { scopeContext, type TransactionScope } from './transaction-scope.js';
 import type { OutboxTransaction } from './transaction.port.js';
 
-/** How long a statement waits for a stream on its connection. The stream's reader may be waiting for the call. */
-const STREAM_WAIT_MS = 1_000;
+const POLL_MS = 250;
+/** A stream that nobody has read for this many polls is stuck. Its reader may be waiting for the call. */
+const STUCK_POLLS = 4;
 
 /** The streams for which a statement has waited in vain. Later statements do not wait again. */
 const stuckStreams = new WeakSet<object>();
 
 /**
- * Waits for the answer to a statement that has been sent, unless a stream occupies the connection. Such a statement is
- * held: its success is assumed, and the commit waits for the real answer. It keeps its place before the application's
- * next statement, so savepoints stay right.
+ * Waits for the answer to a statement that has been sent, unless a stuck stream occupies the connection. Such a
+ * statement is held: its success is assumed, and the commit waits for the real answer. It keeps its place before the
+ * application's next statement, so savepoints stay right.
  * @param assumed the result of a held statement
  */
 export function unlessHeld<Result>(
@@ -46,15 +47,16 @@ export function unlessHeld<Result>(
 }
 
 async function isStuck(answer: Promise<unknown>, transaction: OutboxTransaction): Promise<boolean> {
-  const known = transaction.activeStream?.();
-  if (known !== undefined && stuckStreams.has(known)) return true;
-  while (!(await endsWithin(answer, STREAM_WAIT_MS))) {
-    const stream = transaction.activeStream?.();
-    if (stream === undefined) continue;
-    stuckStreams.add(stream);
-    return true;
+  let last = transaction.activeStream?.();
+  let idlePolls = 0;
+  while (last === undefined || !stuckStreams.has(last.stream)) {
+    if (await endsWithin(answer, POLL_MS)) return false;
+    const now = transaction.activeStream?.();
+    idlePolls = now?.stream === last?.stream && now?.progress === last?.progress ? idlePolls + 1 : 0;
+    if (now !== undefined && idlePolls >= STUCK_POLLS) stuckStreams.add(now.stream);
+    last = now;
   }
-  return false;
+  return true;
 }
 
 function failUnlessUndone(cause: unknown, scope: TransactionScope): void {

@@ -1,4 +1,5 @@
 import { rejecting } from '../common/async/index.js';
+import { serverErrorOf, SqlState } from '../common/postgres/database-errors.js';
 import { ErrorCode, errorMessage, MmmqError, type StagingTransaction } from '../core/index.js';
 import { afterOutcome, isCommitSlow } from './commit-wait.js';
 import { checkedTransaction, identityOf, isTransaction, TRANSACTION_ENDED } from './current-transaction.js';
@@ -244,7 +245,14 @@ async function inCommitHook<Transaction extends StagingTransaction, Result>(
   }
   const joined = call.run(transaction);
   const error = await joined.then(call.errorIn ?? (() => undefined), (thrown: unknown) => thrown);
-  if (error === undefined) return joined;
+  if (error === undefined) {
+    // The call may be that of other code, and has resolved.
+    if (!isHook) scope.onEnd(() => (scope.phase === 'rolled back' ? warnOfLateCall() : undefined));
+    return joined;
+  }
+  // It has aborted nothing, and can be stored after the commit.
+  if (!isHook && serverErrorOf(error).sqlState === SqlState.READ_ONLY_TRANSACTION && !ownFailure.mayHaveAborted)
+    return afterEnd(call, scope, undefined);
   // If the transaction has ended during the call, the hook does not await it. The library may show that end only after
   // further hooks, so a call that is in none of them tries once more.
   const mayBeOvertaken = hasEnded() || (!isHook && call.wasOvertaken !== true);

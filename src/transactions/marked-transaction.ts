@@ -75,6 +75,9 @@ export class MarkedTransaction {
   /** What a released savepoint has started belongs to the transaction around it. */
   readonly #scope = scopeContext()?.scope?.innermostUncommitted;
   readonly #hasContext = scopeContext() !== undefined;
+  /** Whether it joins while the hooks of the commit run, but is in none of them. They may have a savepoint open. */
+  readonly #isBesideHooks =
+    this.#scope?.phase === 'committing' && this.#scope.parent === undefined && scopeContext()?.isHook !== true;
   #keepsMark = false;
   /** The id that the next write leaves in place of the mark. */
   #nextId: string | undefined;
@@ -152,7 +155,7 @@ export class MarkedTransaction {
       // It cannot wait for a tick of its own, because a rollback could then come first.
       const answer = this.#query(sendOwn, SET_MARK, this.#mark);
       const result = await unlessHeld(answer, MARK_ROWS, this.#transaction, this.#scope);
-      this.#isOvertaken = depthOf() > depth;
+      this.#isOvertaken = depthOf() > depth || this.#isBesideHooks;
       return result;
     } catch (error) {
       throw markFailure(error);
@@ -191,9 +194,17 @@ export class MarkedTransaction {
   }
 
   #noteWrite({ mark: [, id], nextId }: Write): void {
-    if (this.#keepsMark || this.#scope?.isOpen !== true) return;
-    this.#scope.finishedWrites ??= new RemovedMarks();
-    this.#scope.finishedWrites.add(id, this.#isOvertaken && nextId === undefined);
+    const scope = this.#scope;
+    if (this.#keepsMark || scope === undefined) return;
+    const hasReceipt = this.#isOvertaken && nextId === undefined;
+    if (scope.isOpen) {
+      scope.finishedWrites ??= new RemovedMarks();
+      scope.finishedWrites.add(id, hasReceipt);
+    } else if (this.#isBesideHooks && scope.isIn(this.#transaction) === true) {
+      const writes = new RemovedMarks();
+      writes.add(id, hasReceipt);
+      scope.requireKept(writes, this.#transaction);
+    }
   }
 
   async #assertMarked(mark: Mark): Promise<void> {
@@ -206,17 +217,17 @@ export class MarkedTransaction {
     const transaction = this.#transaction;
     if (!this.#hasContext) return transaction.query(text, values);
     const answer = (this.#scope?.isOpen === true ? send : sendOwn)(transaction, text, values);
-    return Promise.resolve(answer).catch((error: unknown) => this.#onFailure(error));
+    return Promise.resolve(answer).catch((error: unknown) => this.#onFailure(error, text !== SET_MARK));
   }
 
-  #onFailure(error: unknown): never {
+  #onFailure(error: unknown, followsSuccess: boolean): never {
     const phase = this.#scope?.phase;
     // The statement has followed the COMMIT. The pool may then close the connection, which is not the call's failure.
     if ((phase === 'committing' || phase === 'committed') && this.#transaction.isOpen?.() === false)
       throw new Error(CALL_OUTLIVED, { cause: error });
     // If the adapter hides the mode, this is the only sign that the transaction has nothing to lose.
     const isReadOnly = this.#isModeHidden && serverErrorOf(error).sqlState === SqlState.READ_ONLY_TRANSACTION;
-    if (!isReadOnly) this.#scope?.noteFailedStatement(error, this.#transaction);
+    if (!isReadOnly) this.#scope?.noteFailedStatement({ error, transaction: this.#transaction, followsSuccess });
     throw error;
   }
 }

@@ -1,6 +1,6 @@
 import { types } from 'node:util';
 import { nextTurn } from '../common/async/index.js';
-import { isConflictState, serverErrorOf, SqlState } from '../common/postgres/database-errors.js';
+import { isConflictState, isDatabaseOutage, serverErrorOf, SqlState } from '../common/postgres/database-errors.js';
 import { causesOf, isOwnError } from './error-causes.js';
 import { missingTransaction } from './no-transaction.js';
 import type { AppendValue, OutboxTransaction } from './transaction.port.js';
@@ -30,10 +30,15 @@ export async function sendOwnAlone(
   return sendOwn(transaction, text, values);
 }
 
-interface Failure {
-  /** The library's error. */
+export interface FailedStatement {
+  /** The library's error, or what a query hook of the application has made of it. */
   readonly error: unknown;
   readonly transaction: OutboxTransaction;
+  /** Whether the call's earlier statement has succeeded. So the query hooks do not simply forbid our statements. */
+  readonly followsSuccess: boolean;
+}
+
+interface Failure extends FailedStatement {
   /** The error of the call that has sent the statement. It names the remedy. */
   callError?: unknown;
   /** Set when the transaction has accepted a later statement, as after a rollback to a savepoint. */
@@ -60,7 +65,8 @@ export class OwnFailure {
     return this.#last?.error;
   }
 
-  note(error: unknown, transaction: OutboxTransaction): void {
+  note(statement: FailedStatement): void {
+    const { error, transaction } = statement;
     const { sqlState } = serverErrorOf(error);
     if (sqlState === SqlState.FAILED_TRANSACTION) {
       if (this.#last !== undefined && transaction.batchesEachTick === true) this.#last.mayHaveSkipped = true;
@@ -68,7 +74,7 @@ export class OwnFailure {
     }
     // After a timeout of the client, for example, the statement may still fail on the server.
     if (sqlState === undefined && (this.mayHaveAborted || missingTransaction(error) !== undefined)) return;
-    this.#last = { error, transaction };
+    this.#last = { ...statement };
   }
 
   /** For a scope inside this one's, which may have been in the same transaction. */
@@ -89,7 +95,7 @@ export class OwnFailure {
   /**
    * Asks the server, because the application may have rolled back to a savepoint of its own.
    * @param handle the transaction, if the scope knows it. A call with an explicit handle may have used another one.
-   * @throws the error of the question, which {@link errorFor} replaces
+   * @throws an error that {@link errorFor} replaces
    */
   async assertNotAborted(handle: OutboxTransaction | undefined): Promise<void> {
     const last = this.#last;
@@ -98,8 +104,10 @@ export class OwnFailure {
     try {
       if (transaction.isOpen?.() !== false) await sendOwnAlone(transaction, 'SELECT 1 AS n', []);
     } catch (error) {
-      // After any other failure, such as a lost connection, the commit fails by itself.
       if (serverErrorOf(error).sqlState === SqlState.FAILED_TRANSACTION) throw error;
+      // Without its connection, the commit fails by itself. Otherwise a query hook has hidden the server's error.
+      const hasEnded = isDatabaseOutage(error) || missingTransaction(error) !== undefined;
+      if (!hasEnded && last.followsSuccess) throw last.error;
     }
     last.isRecovered = true;
   }

@@ -6,6 +6,7 @@ import { ErrorCode, MmmqError, type StagingTransaction } from '../core/index.js'
 import { identityOf } from './current-transaction.js';
 import { warnOfCallAfterInnerCommit } from './discard-warnings.js';
 import { isOwnError } from './error-causes.js';
+import type { FailedStatement } from './own-statements.js';
 import { keepUntilSettled, ScopeConnection } from './scope-connection.js';
 import type { OutboxTransaction } from './transaction.port.js';
 import { ignoreIfUnhandled, reportIfUnhandled } from './unhandled-rejections.js';
@@ -81,6 +82,7 @@ export class TransactionScope {
   #failure: { readonly error: unknown; readonly isThrown?: boolean } | undefined;
   #workContext: AsyncResource | undefined;
   readonly #calls = new Set<Promise<unknown>>();
+  readonly #writesBesideHooks: FinishedWrites[] = [];
   readonly #endListeners: (() => void)[] = [];
   readonly #connection: ScopeConnection;
 
@@ -213,18 +215,27 @@ export class TransactionScope {
 
   /** Like {@link require}, for a statement whose call has ended. A savepoint waits for it too. */
   requireWrite(statement: Promise<unknown>, transaction: OutboxTransaction): void {
-    if (this.#phase !== 'open' && this.parent !== undefined) return this.parent.requireWrite(statement, transaction);
+    // The stream's reader may be waiting for the end of `withTransaction`.
+    const isLeftToParent = this.#phase !== 'open' || this.source.kind === 'withTransaction';
+    if (isLeftToParent && this.parent !== undefined) return this.parent.requireWrite(statement, transaction);
     this.#connection.addWrite(statement);
     this.require(statement);
     if (this.#phase === 'committing') this.#checkAfterHooks(transaction);
   }
 
+  /** For a write beside the hooks of the commit. The commit fails if a savepoint of theirs undoes it. */
+  requireKept(writes: FinishedWrites, transaction: OutboxTransaction): void {
+    this.#writesBesideHooks.push(writes);
+    this.#checkAfterHooks(transaction);
+  }
+
   /** Call it if one of mmmq's statements has failed, before its call rejects. */
-  noteFailedStatement(error: unknown, transaction: OutboxTransaction): void {
+  noteFailedStatement(statement: FailedStatement): void {
+    const { error, transaction } = statement;
     const { ownFailure } = this.#connection;
     if (!this.watchesStatements) return;
     if (this.#phase !== 'committing') {
-      ownFailure.note(error, transaction);
+      ownFailure.note(statement);
       // Only these scopes do not see a savepoint, so they have no `prepareSavepoint`.
       if (this.source.kind === 'withTransaction' && this.clientHandle === undefined)
         transaction.checkBefore?.('savepoint', async () => (this.isOpen ? this.#assertNotAborted() : undefined));
@@ -233,7 +244,7 @@ export class TransactionScope {
     // In a hook, no later check may be possible. So only a certain failure of this very transaction counts.
     const isCertain = serverErrorOf(error).sqlState !== undefined && transaction.isOpen?.() !== false;
     if (!isCertain || this.isIn(transaction) !== true) return;
-    ownFailure.note(error, transaction);
+    ownFailure.note(statement);
     if (this.parent === undefined) this.#checkAfterHooks(transaction);
   }
 
@@ -279,6 +290,11 @@ export class TransactionScope {
       await Promise.all(this.#calls);
       if (this.#failure !== undefined) throw this.#failure.error;
       await this.#assertNotAborted();
+      for (const writes of this.#writesBesideHooks.splice(0)) {
+        if (!(await writes.isAnyUndone(transaction))) continue;
+        const remedy = 'a commit hook has rolled back its savepoint, so make that call before the callback returns';
+        throw new MmmqError(ErrorCode.INVALID_VALUE, `${UNDONE}; ${remedy}`);
+      }
     });
   }
 

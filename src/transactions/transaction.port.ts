@@ -27,8 +27,8 @@ export interface OutboxTransaction {
    * an earlier check.
    */
   checkBefore?(step: 'commit' | 'savepoint', check: () => Promise<void>): void;
-  /** @internal The stream that occupies the connection. */
-  activeStream?(): object | undefined;
+  /** @internal The stream that occupies the connection. While that is being read, its `progress` changes. */
+  activeStream?(): { readonly stream: object; readonly progress: number } | undefined;
   /** @internal Grows as a nested transaction begins. For a library whose savepoint can overtake earlier statements. */
   nestingDepth?(): number;
 }

@@ -1,3 +1,4 @@
+import { monotonicMs } from '../../common/async/index.js';
 import { wrongHandle } from '../no-transaction.js';
 import { trackCallbacks, trackResults } from '../tracked-client.js';
 import { inScopeContext, scopeContext } from '../transaction-scope.js';
@@ -45,9 +46,16 @@ function checkBefore(runner: object, step: 'commit' | 'savepoint', check: () => 
 }
 
 /** @param client of `pg`, whose newer versions warn if `activeQuery` is read */
-function streamOf(client: unknown): object | undefined {
+function streamOf(client: unknown): { stream: object; progress: number } | undefined {
   const query = fieldOf(client, fieldOf(client, '_activeQuery') === undefined ? 'activeQuery' : '_activeQuery');
-  return hasMethod(query, 'read') ? (query as object) : undefined;
+  if (!hasMethod(query, 'read')) return undefined;
+  // A cursor has only the second sign.
+  const isFetching =
+    fieldOf(fieldOf(query, '_readableState'), 'reading') === true || fieldOf(query, 'state') === 'busy';
+  return {
+    stream: query as object,
+    progress: isFetching ? monotonicMs() : Number(fieldOf(query, 'readableLength') ?? 0),
+  };
 }
 
 export function isDataSource(value: unknown): boolean {

@@ -25,6 +25,9 @@ const RELEASED: Results = {
 
 const RELEASED_ON_TYPEORM: Results = {
   'rolls back its own savepoint around a failed write in a commit hook': ['resolved', ['order'], []],
+  'catches a call whose statements a query hook forbids': ['resolved', ['order'], []],
+  'calls during a slow commit hook of a read-only transaction': ['resolved', [], ['job']],
+  'catches a call that has waited for a slow stream in a read-only transaction': [REFUSED, [], []],
   'calls during a commit that is slow, and succeeds or fails': [
     [
       ['resolved', 'resolved'],
@@ -74,6 +77,7 @@ const CORRECTED_ON_TYPEORM: Results = {
   'a loop over a stream awaits an add for each row': ['resolved', [], 300],
   'such a loop is in a savepoint that rolls back': ['resolved', [], ['kept']],
   'such a loop is in a commit hook': ['resolved', [], 300],
+  'such a loop has withTransaction for each row': ['resolved', [], 300],
   'the write of a held call fails': [['MMMQ_NOT_STORED', 'conflict'], [], []],
   'another branch fails beside such a loop': ['declined', [], []],
   'a commit hook awaits work that a subscriber has started': [
@@ -81,6 +85,8 @@ const CORRECTED_ON_TYPEORM: Results = {
     ['after', 'before'],
     ['after first', 'after second', 'before first', 'before second'],
   ],
+  'a savepoint of that hook undoes the call of such work': [true, [], []],
+  'a query hook hides the errors of the server': ['declined', [], []],
   'a rollback hook awaits such work after a failed commit': [['conflict', REFUSED], [], []],
   'a commit hook catches a call that has lost a conflict': [['conflict', false], [], []],
   'the write of a commit hook fails when COMMIT is on its way': ['conflict', [], []],

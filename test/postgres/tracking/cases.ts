@@ -19,6 +19,8 @@ const DECLINED = Object.assign(new Error('declined'), { code: 'declined' });
 /** This role may not write to the store. */
 const DROP_PERMISSIONS = 'SET LOCAL ROLE pg_monitor';
 const ROWS = 300;
+/** Longer than a call waits for a stream or a commit. */
+const SLOW_S = 1.5;
 
 const outcomeOf = (promise: unknown): Promise<string> =>
   Promise.resolve(promise).then(
@@ -158,12 +160,43 @@ export const RELEASED_ON_TYPEORM: Cases = {
       }),
     ),
 
+  async 'catches a call whose statements a query hook forbids'(given) {
+    const beforeQuery = ({ query }) => {
+      if (query.startsWith('SELECT 1 AS n')) throw DECLINED;
+    };
+    given.native.subscribers.push({ beforeQuery });
+    const placing = given.transaction(async (manager) => {
+      await given.insert(manager, 'order');
+      await given.add('job').catch(() => undefined);
+    });
+    return outcomeOf(placing).finally(() => given.native.subscribers.pop());
+  },
+
+  async 'calls during a slow commit hook of a read-only transaction'(given) {
+    let late: Promise<string>;
+    await given.transaction(async (manager) => {
+      await manager.query('SET TRANSACTION READ ONLY');
+      const began = new Gate();
+      late = outcomeOf(began.opened.then(() => given.add('job')));
+      given.onCommit(manager, 'before', () => (began.open(), manager.query(`SELECT pg_sleep(${SLOW_S})`)));
+    });
+    return late;
+  },
+
+  'catches a call that has waited for a slow stream in a read-only transaction': (given) =>
+    given.transaction(async (manager) => {
+      await manager.query('SET TRANSACTION READ ONLY');
+      const rows = await manager.queryRunner.stream(`SELECT pg_sleep(${SLOW_S})`);
+      const [outcome] = await Promise.all([outcomeOf(given.add('job')), rows.toArray()]);
+      return outcome;
+    }),
+
   async 'calls during a commit that is slow, and succeeds or fails'(given) {
     const slowCommit = async (id: string, check: string) => {
       let late: Promise<string>;
       const committing = given.transaction(async (manager) => {
         await manager.query(`CREATE OR REPLACE FUNCTION pg_temp.slow() RETURNS trigger LANGUAGE plpgsql
-            AS 'BEGIN PERFORM pg_sleep(1.5); ${check}; RETURN NULL; END';
+            AS 'BEGIN PERFORM pg_sleep(${SLOW_S}); ${check}; RETURN NULL; END';
           CREATE TEMP TABLE ${id} (n integer);
           CREATE CONSTRAINT TRIGGER slow AFTER INSERT ON ${id} INITIALLY DEFERRED
             FOR EACH ROW EXECUTE FUNCTION pg_temp.slow();
@@ -428,6 +461,13 @@ export const CORRECTED_ON_TYPEORM: Cases = {
       ),
     ),
 
+  'such a loop has withTransaction for each row': (given) =>
+    outcomeOf(
+      given.transaction((manager) =>
+        eachRow(given, manager, (id) => withTransaction(typeOrmTransaction(manager), () => given.emitAsync(id))),
+      ),
+    ),
+
   async 'the write of a held call fails'(given) {
     const place = (prepare: (manager) => Promise<unknown>) =>
       outcomeOf(
@@ -466,6 +506,27 @@ export const CORRECTED_ON_TYPEORM: Cases = {
       return outcomeOf(placing).finally(() => given.native.subscribers.pop());
     };
     return [await place('before'), await place('after')];
+  },
+
+  'a savepoint of that hook undoes the call of such work': (given) =>
+    given
+      .transaction(async (manager) => {
+        await given.insert(manager, 'order');
+        const hookBegan = new Gate();
+        const work = hookBegan.opened.then(() => given.add('job'));
+        given.onCommit(manager, 'before', () => inOwnSavepoint(given, manager, () => (hookBegan.open(), work)));
+      })
+      .catch((error) => /has undone an event or a job/.test(error.message)),
+
+  async 'a query hook hides the errors of the server'(given) {
+    const afterQuery = async ({ success }) => success || Promise.reject(DECLINED);
+    given.native.subscribers.push({ afterQuery });
+    const placing = given.transaction(async (manager) => {
+      await given.insert(manager, 'order');
+      await manager.query(DROP_PERMISSIONS);
+      await given.add('job').catch(() => undefined);
+    });
+    return outcomeOf(placing).finally(() => given.native.subscribers.pop());
   },
 
   async 'a rollback hook awaits such work after a failed commit'(given) {
