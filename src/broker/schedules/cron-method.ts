@@ -20,6 +20,8 @@ export interface CronMethodSettings {
   readonly name: string;
   readonly overdueAfterMs: number | undefined;
   readonly waitsAtShutdown: boolean;
+  /** How long a shutdown would wait without `waitsAtShutdown`. */
+  readonly shutdownGraceMs: number;
 }
 
 interface CronMethodDependencies {
@@ -77,6 +79,7 @@ export class CronMethod {
     const { own } = this;
     if (!this.isFinishing || own === undefined) return;
     this.deps.logger.log(`the shutdown waits for the run of ${this.options.name}, because of waitForCompletion`);
+    void this.logIfHooksWait(own.ended);
     await new Promise<void>((resolve) => own.ended.addEventListener('abort', resolve));
   }
 
@@ -89,7 +92,7 @@ export class CronMethod {
     this.own.ended.end();
     this.deps.logger.warn(
       `the shutdown has cut off the run of ${this.options.name}, which will run again; ` +
-        'to let a run finish, give its @DurableCron the option waitForCompletion: true',
+        'to let a run finish before the shutdown hooks, give its @DurableCron the option waitForCompletion: true',
     );
   }
 
@@ -185,6 +188,17 @@ export class CronMethod {
     const [{ clock, logger }, { name }] = [this.deps, this.options];
     await clock.sleep(run.overdueAt - clock.now(), ended);
     if (!ended.aborted) logger.error(`${name} ${runningText(run)}. ${overdueAdvice(run.schedule, name)}`);
+  }
+
+  /** A run that waits for a hook cannot be told from one that needs what a hook closes, so only the user can decide. */
+  private async logIfHooksWait(ended: WaitEnd): Promise<void> {
+    await unreferencedClock.sleep(this.options.shutdownGraceMs, ended);
+    if (ended.aborted) return;
+    this.deps.logger.warn(
+      `the shutdown still waits for the run of ${this.options.name}, and calls no hook until that ends; if a hook ` +
+        'such as onModuleDestroy ends the run, remove waitForCompletion from its @DurableCron, or the application ' +
+        'never closes',
+    );
   }
 
   private async unlock(token: string): Promise<void> {

@@ -62,7 +62,8 @@ function addMethod(
     throw settingsError(`@DurableCron of ${handler.label} ${problem}`);
   }
   const waitsAtShutdown = handler.declarations.some(({ waitForCompletion }) => waitForCompletion);
-  const method = schedules.addMethod({ name: handler.name, overdueAfterMs, waitsAtShutdown }, enabled);
+  const { shutdownGraceMs } = host.get<LocalSettings>(LOCAL_SETTINGS).broker;
+  const method = schedules.addMethod({ name: handler.name, overdueAfterMs, waitsAtShutdown, shutdownGraceMs }, enabled);
   Lifecycle.of(host.modules).add(Layer.APPLICATION, method);
   host.listen(handler, DELIVERY, async (_content, context) => {
     const due = partsOfId(context.id ?? '');

@@ -12,7 +12,10 @@ export interface DurableCronOptions {
   readonly utcOffset?: number | undefined;
   /** This process neither schedules nor runs the method. Default false. */
   readonly disabled?: boolean | undefined;
-  /** A shutdown waits for the run, however long it takes. By default it waits for `events.shutdownGraceMs`. */
+  /**
+   * A shutdown waits for the run before its first hook, however long that takes. So leave it out if a hook such as
+   * `onModuleDestroy` ends the run. By default a shutdown waits for `events.shutdownGraceMs`.
+   */
   readonly waitForCompletion?: true | undefined;
 }
 
