@@ -1,4 +1,4 @@
-import type { AccompanyingIdentity, ReadEvent } from '../contracts/index.js';
+import type { AccompanyingIdentity, OrderingRequirement, ReadEvent } from '../contracts/index.js';
 import type { CallDeadline } from './call-deadline.js';
 import type { InboxConsumer } from './inbox.port.js';
 import type { MessageContext } from './message-context.js';
@@ -59,4 +59,6 @@ export type Outcome = Result & {
   readonly inbox?: InboxConsumer | undefined;
   /** Present if the content is a valid event for a typed listener. */
   readonly event?: ReadEvent | undefined;
+  /** That of the listener's contract. The event's producer may have had another. */
+  readonly ordering?: OrderingRequirement | undefined;
 };

@@ -78,7 +78,7 @@ export class MessageExecutor {
     if (this.router === undefined) return STARTING;
     const { context } = message;
     const { listener, event, problem, contractId } = this.router.routeOf(message);
-    const known = { listener: listener?.name, inbox: listener?.inbox, event };
+    const known = { listener: listener?.name, inbox: listener?.inbox, event, ordering: listener?.contract?.ordering };
     if (problem !== undefined) {
       this.log.logger.warn(`${this.log.describe(context)}: the message is rejected: ${truncate(problem)}`);
       const invalid = { kind: 'invalid', reason: truncate(problem), ...known } as const;

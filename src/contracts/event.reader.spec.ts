@@ -133,7 +133,8 @@ describe('EventReader', () => {
     expect(summaryOf(reader.parseEnvelope(changed(v2, { logicalDestination: 'billing' })))).toBe(
       'CONTRACT_MISMATCH /logicalDestination',
     );
-    expect(summaryOf(reader.parseEnvelope(changed(v2, { aggregate: { type: 'order', id: '42' } })))).toBe(
+    const compacted = await readerOf({ compaction: { minimumLagMs: 0, minimumDeleteRetentionMs: 1 } });
+    expect(summaryOf(compacted.parseEnvelope(changed(v2, { aggregate: { type: 'order', id: '42' } })))).toBe(
       'CONTRACT_MISMATCH /aggregate/sequence',
     );
     expect(
@@ -141,12 +142,20 @@ describe('EventReader', () => {
         reader.parseEnvelope(changed(v2, { aggregate: { type: 'order', id: 'u\u0308', sequence: 1, eventIndex: 0 } })),
       ),
     ).toBe('CONTRACT_MISMATCH /aggregate/id');
-    expect(summaryOf((await readerOf({ ordering: 'NONE' })).parseEnvelope(v2))).toBe(
-      'CONTRACT_MISMATCH /aggregate/sequence',
-    );
     expect(summaryOf(reader.parseEnvelope(changed(v2, { payload: { ...PAYLOAD, quantity: 0 } })))).toBe(
       'PAYLOAD /payload/quantity',
     );
+  });
+
+  it.each(['AGGREGATE', 'NONE'] as const)('reads the events of either ordering with ordering %s', async (ordering) => {
+    const [, v2] = await envelopes();
+    const reader = await readerOf({ ordering });
+    const read = (position: object): ReadOutcome =>
+      reader.parseEnvelope(changed(v2, { aggregate: { type: 'order', id: '42', ...position } }));
+    for (const position of [{}, { sequence: 0, eventIndex: 0 }, { sequence: 7, eventIndex: 1 }])
+      expect(read(position)).toHaveProperty('event.aggregate', { type: 'order', id: '42', ...position });
+    for (const position of [{ sequence: 7 }, { eventIndex: 0 }, { sequence: -1, eventIndex: 0 }])
+      expect(summaryOf(read(position))).toMatch(/^ENVELOPE \/aggregate/);
   });
 
   it('rejects a tenant if tenancy is disabled and a missing tenant if it is active [C19]', async () => {

@@ -8,7 +8,7 @@ import { readDocument } from './document/document.reader.js';
 import { CONTENT_TYPE, ENVELOPE_VERSION, FRAMED_ENVELOPE_VERSION, type EnvelopeHead } from './envelope/envelope.js';
 import { envelopeHashOf, partitionKeyOf, SYSTEM_TENANT_SCOPE, Tenancy } from './identity.js';
 import { eventIdProblem, nameProblem, timeProblem } from './identity.rules.js';
-import type { AggregateReference } from './validated-event.js';
+import { OrderingRequirement, type AggregateReference } from './validated-event.js';
 
 /**
  * Why an envelope is rejected. All reasons are permanent: a retry fails until the application or the sender changes.
@@ -27,7 +27,7 @@ export const ReadRefusal = {
   UNKNOWN_VERSION: 'UNKNOWN_VERSION',
   TOO_LARGE: 'TOO_LARGE',
   PAYLOAD: 'PAYLOAD',
-  /** The envelope's destination, ordering or tenant contradicts its contract or the deployment. */
+  /** The envelope's destination, aggregate or tenant contradicts its contract or the deployment. */
   CONTRACT_MISMATCH: 'CONTRACT_MISMATCH',
   /** The envelope contradicts the accompanying identity. */
   IDENTITY_MISMATCH: 'IDENTITY_MISMATCH',
@@ -203,7 +203,10 @@ export class EventReader {
         '/logicalDestination',
         `must be ${descriptor.logicalDestination}, as in the contract`,
       );
-    const problem = aggregateProblem(envelope.aggregate, descriptor.ordering);
+    // A contract's ordering can change, so its producer may have had the other one. Compaction allows no such change.
+    const isOrdered = envelope.aggregate.sequence !== undefined || descriptor.compaction !== undefined;
+    const ordering = isOrdered ? OrderingRequirement.AGGREGATE : OrderingRequirement.NONE;
+    const problem = aggregateProblem(envelope.aggregate, ordering);
     if (problem !== undefined) return reject('CONTRACT_MISMATCH', `/aggregate${problem.pointer}`, problem.rule);
     if (this.catalogue.tenancy === Tenancy.DISABLED)
       return envelope.tenantId === undefined

@@ -10,7 +10,10 @@ export type OrderingRequirement = (typeof OrderingRequirement)[keyof typeof Orde
 export interface AggregateReference {
   readonly type: string;
   readonly id: string;
-  /** The aggregate's version, 0 to 2^53 - 1. Required if the contract requires ordering, and forbidden otherwise. */
+  /**
+   * The aggregate's version, 0 to 2^53 - 1. A producer must set it if its contract requires ordering, and must omit it
+   * otherwise. A reader gets what the producer has set, even if its own contract has the other ordering.
+   */
   readonly sequence?: number | undefined;
   /** Orders the events of one version, 0 to 2^31 - 1. Default 0. */
   readonly eventIndex?: number | undefined;

@@ -241,7 +241,11 @@ export class RecordAttempts {
   }
 }
 
-/** An event has a sequence exactly if its contract requires ordering. One that was not parsed may require it. */
-function toleratesReordering({ headers }: InboundRecord, { event }: Outcome): boolean {
-  return event === undefined ? !headers.has(RecordHeader.CONTRACT_ID) : event.aggregate.sequence === undefined;
+/**
+ * An event keeps its place if the listener's contract requires ordering, or the producer's did, which its sequence
+ * shows. One that was not parsed may require it.
+ */
+function toleratesReordering({ headers }: InboundRecord, { event, ordering }: Outcome): boolean {
+  if (event === undefined) return !headers.has(RecordHeader.CONTRACT_ID);
+  return event.aggregate.sequence === undefined && ordering !== 'AGGREGATE';
 }
