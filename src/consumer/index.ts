@@ -73,6 +73,10 @@ export { INBOX, type InboxClaim, type InboxConsumer, type InboxPort, type InboxR
 /** @internal */
 export { MessageExecutor } from './message.executor.js';
 /** @internal */
+export type { ListenerRouter, Route } from './listener.router.js';
+/** @internal */
+export { commonTopic } from './pattern-comparison.js';
+/** @internal */
 export { ListenerExplorer } from './listener.explorer.js';
 /** @internal */
 export { listenerNameProblem } from './message-listener.decorator.js';

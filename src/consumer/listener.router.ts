@@ -16,11 +16,16 @@ export interface Route {
   readonly contractId?: string | undefined;
 }
 
+/** A transport's second choice for a message whose route has no listener. It returns that route if it has none. */
+export interface RouteFallback {
+  routeOf(message: InboundMessage, route: Route): Route;
+}
+
 /** Chooses the listener of a message: the one for its contract, or else the one for its topic. */
 export class ListenerRouter {
   private readonly table: ListenerTable;
   private readonly typed: readonly Listener[];
-  private readonly names: ReadonlySet<string | undefined>;
+  readonly names: ReadonlySet<string | undefined>;
 
   /** @throws {MmmqError} if two listeners are ambiguous */
   constructor(
@@ -37,13 +42,27 @@ export class ListenerRouter {
       for (const other of withInbox.slice(index + 1)) assertSeparateEffects(one, other);
   }
 
-  routeOf({ context: { topic, dispatcher, transport }, content, accompanying }: InboundMessage): Route {
-    const name = this.names.has(dispatcher) ? dispatcher : undefined;
-    const byTopic = this.table.listenerFor(topic, name);
-    const plain = byTopic?.options.name === name ? byTopic : undefined;
-    const candidates = this.typed.filter(
-      (each) => each.options.name === name && (each.options.topics === undefined || matches(each, topic)),
-    );
+  /** The name of a dispatcher's listeners. Undefined stands for the listeners without a name. */
+  nameOf(dispatcher: string): string | undefined {
+    return this.names.has(dispatcher) ? dispatcher : undefined;
+  }
+
+  routeOf(message: InboundMessage): Route {
+    return this.routeAmong(this.nameOf(message.context.dispatcher), message);
+  }
+
+  /** The listener of this name that a valid message would reach. */
+  listenerAmong(name: string | undefined, topic: string, contractId: string | undefined): Listener | undefined {
+    const typed = this.typedAmong(name, topic).find(({ contract }) => contract?.contractId === contractId);
+    return typed ?? this.plainAmong(name, topic);
+  }
+
+  routeAmong(
+    name: string | undefined,
+    { context: { topic, transport }, content, accompanying }: InboundMessage,
+  ): Route {
+    const plain = this.plainAmong(name, topic);
+    const candidates = this.typedAmong(name, topic);
     if (this.reader === undefined || candidates.length === 0) return { listener: plain };
     if (plain !== undefined && !content.includes('"contractId"')) return { listener: plain };
 
@@ -57,6 +76,17 @@ export class ListenerRouter {
     const isEventTopic = transport === 'kafka' || candidates.some((each) => matches(each, topic));
     const isDamaged = plain === undefined && contractId === undefined && isEventTopic;
     return isDamaged ? { listener: undefined, problem } : { listener: plain, contractId };
+  }
+
+  private plainAmong(name: string | undefined, topic: string): Listener | undefined {
+    const listener = this.table.listenerFor(topic, name);
+    return listener?.options.name === name ? listener : undefined;
+  }
+
+  private typedAmong(name: string | undefined, topic: string): readonly Listener[] {
+    return this.typed.filter(
+      (each) => each.options.name === name && (each.options.topics === undefined || matches(each, topic)),
+    );
   }
 }
 

@@ -33,7 +33,8 @@ export interface MessageListenerOptions {
   /**
    * The dispatcher whose messages this listener receives. `MmmqModule` and `LocalModule` create it, so listeners with
    * different names each receive a topic, with their own checkpoints, retries and dead letters. A listener without a
-   * name receives the messages of every dispatcher that no listener names.
+   * name receives the messages of every dispatcher that no listener names. A Kafka subscription calls the listeners
+   * with its id as their name, and one of another name only for a record that would have no listener.
    */
   readonly name?: string | undefined;
   /**

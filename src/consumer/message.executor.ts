@@ -13,7 +13,7 @@ import { inboxClaimOf } from './inbox-claim.js';
 import type { InboxPort } from './inbox.port.js';
 import { reportError } from './listener-errors.js';
 import type { Listener, ListenerSource } from './listener.js';
-import { ListenerRouter } from './listener.router.js';
+import { ListenerRouter, type Route, type RouteFallback } from './listener.router.js';
 import type { InboxContext, MessageContext } from './message-context.js';
 import { Reject } from './reject.error.js';
 import { RetryLater } from './retry-later.error.js';
@@ -37,6 +37,7 @@ export class MessageExecutor {
   /** @internal */
   readonly log: ConsumerLog = new ConsumerLog();
   private router: ListenerRouter | undefined;
+  private fallback: RouteFallback | undefined;
   private isStopping = false;
 
   constructor(
@@ -68,6 +69,12 @@ export class MessageExecutor {
     return router.listeners;
   }
 
+  /** Starts the executor, with a second choice for the messages that have no listener. */
+  useFallback<Fallback extends RouteFallback>(create: (router: ListenerRouter) => Fallback): Fallback {
+    this.start();
+    return (this.fallback = create(this.router as ListenerRouter));
+  }
+
   /** From now on no listener is called, and the failure of one in progress is a `retry`. */
   stop(): void {
     this.isStopping = true;
@@ -77,7 +84,7 @@ export class MessageExecutor {
   async execute(message: InboundMessage): Promise<Outcome> {
     if (this.router === undefined) return STARTING;
     const { context } = message;
-    const { listener, event, problem, contractId } = this.router.routeOf(message);
+    const { listener, event, problem, contractId } = this.routeOf(this.router, message);
     const known = { listener: listener?.name, inbox: listener?.inbox, event, ordering: listener?.contract?.ordering };
     if (problem !== undefined) {
       this.log.logger.warn(`${this.log.describe(context)}: the message is rejected: ${truncate(problem)}`);
@@ -98,7 +105,7 @@ export class MessageExecutor {
 
   /** Passes a final failure that the listener could not throw, such as a hang, to `onListenerError`. */
   reportUnanswered(message: InboundMessage, error: Error): void {
-    const listener = this.router?.routeOf(message).listener?.name;
+    const listener = this.router && this.routeOf(this.router, message).listener?.name;
     if (listener === undefined) return;
     void reportError(this.settings, error, message, { kind: 'rejected', reason: error.message, listener });
   }
@@ -110,6 +117,11 @@ export class MessageExecutor {
   contextNameOf(dispatcher: string): string {
     const listener = this.router?.listeners.find(({ options }) => options.name === dispatcher);
     return listener?.isDurableHandler === true ? 'currentHandler()' : 'context';
+  }
+
+  private routeOf(router: ListenerRouter, message: InboundMessage): Route {
+    const route = router.routeOf(message);
+    return route.listener === undefined ? (this.fallback?.routeOf(message, route) ?? route) : route;
   }
 
   private withoutListener(context: MessageContext, contractId: string | undefined): Result {

@@ -1,5 +1,6 @@
 import {
   Inject,
+  Logger,
   Module,
   Optional,
   type DynamicModule,
@@ -11,8 +12,10 @@ import { ModulesContainer } from '@nestjs/core';
 import { HOLD_STORE, REPLAY_SOURCE, type HoldStore } from '../common/inbound/index.js';
 import { unmocked } from '../common/injection/index.js';
 import { distinctModule, importedWithoutOptions } from '../common/options/index.js';
+import { SafeLogger } from '../common/telemetry/index.js';
 import { executorModule, MessageExecutor, STOP_FIRST } from '../consumer/index.js';
 import { ContractCatalogue, EventEncoder } from '../contracts/index.js';
+import { FallbackListeners } from './fallback-listeners.js';
 import { KafkaConsumerHealthIndicator } from './kafka-consumer.health-indicator.js';
 import { KafkaConsumerMetrics } from './kafka-consumer.metrics.js';
 import type { KafkaConsumerOptions } from './kafka-consumer.options.js';
@@ -115,7 +118,7 @@ const PROVIDERS: readonly FactoryProvider[] = [
 ];
 
 async function starterOf(
-  { metrics, holds }: KafkaConsumerOptions,
+  { metrics, holds, logger = new Logger('KafkaConsumer') }: KafkaConsumerOptions,
   consumer: KafkaConsumer,
   executor: MessageExecutor,
   modules: ModulesContainer,
@@ -127,13 +130,20 @@ async function starterOf(
   return {
     async onApplicationBootstrap() {
       const listeners = executor.start();
-      for (const each of settings.subscriptions) each.hasTopicListener = hasTopicListener(each, listeners);
+      // Two modules may use one id, and then this module's subscription must be found first.
+      const everyModule = new Set([settings, ...instancesIn<KafkaConsumerSettings>(modules, SETTINGS)]);
+      const all = [...everyModule].flatMap(({ subscriptions }) => subscriptions);
+      const fallback = executor.useFallback((router) => new FallbackListeners(all, router, new SafeLogger(logger)));
+      for (const each of settings.subscriptions) {
+        fallback.announce(each);
+        each.hasTopicListener = hasTopicListener(each, listeners) || fallback.hasTopicListener(each);
+      }
       const transactional = settings.subscriptions.some(({ transaction }) => transaction !== undefined)
         ? await import('./subscription.transactions.js')
         : undefined;
       await consumer.start({
         execute: (message) => executor.execute(message),
-        holds: holds ?? holdStoreIn(modules),
+        holds: holds ?? instancesIn<HoldStore>(modules, HOLD_STORE)[0],
         decoder: catalogue?.registry,
         observer,
         transactions: await transactional?.transactionFactoriesOf(settings, catalogue, encoder, listeners),
@@ -142,9 +152,8 @@ async function starterOf(
   };
 }
 
-function holdStoreIn(modules: ModulesContainer): HoldStore | undefined {
-  const stores = [...modules.values()].map(
-    (module) => module.providers.get(HOLD_STORE)?.instance as HoldStore | undefined,
-  );
-  return stores.find((store) => store !== undefined && store !== null);
+function instancesIn<Instance>(modules: ModulesContainer, token: symbol): Instance[] {
+  return [...modules.values()]
+    .map((module) => module.providers.get(token)?.instance as Instance | null | undefined)
+    .filter((instance) => instance !== undefined && instance !== null);
 }

@@ -45,8 +45,9 @@ export interface KafkaConsumerOptions extends KafkaConnectionOptions, ListenerEr
 /** One topic, read by one consumer group. No topic is ever created. */
 export interface KafkaSubscription {
   /**
-   * Names the subscription in holds, dead letters and metrics, and selects the listeners with this `name`. It has the
-   * form of a dispatcher name. Do not change it while it has holds or retry records.
+   * Names the subscription in holds, dead letters and metrics, and selects the listeners with this `name`. A record
+   * that none of them matches may go to another listener. It has the form of a dispatcher name. Do not change it while
+   * it has holds or retry records.
    */
   readonly id: string;
   /** The Kafka topic to read. */

@@ -13,8 +13,9 @@ export function listenersOf({ id, topic }: SubscriptionSettings, listeners: read
 
 /** A wildcard may be meant for bridged topics, and a contract's listener takes its events from any topic. */
 export function hasTopicListener(subscription: SubscriptionSettings, listeners: readonly Listener[]): boolean {
-  return listenersOf(subscription, listeners).some(
-    ({ contract, patterns }) =>
-      contract === undefined && patterns.some(({ pattern }) => pattern === subscription.topic),
-  );
+  return listenersOf(subscription, listeners).some((listener) => namesTopic(listener, subscription.topic));
+}
+
+export function namesTopic({ contract, patterns }: Listener, topic: string): boolean {
+  return contract === undefined && patterns.some(({ pattern }) => pattern === topic);
 }
