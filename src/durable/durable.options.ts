@@ -22,6 +22,11 @@ export interface HandlersOptions {
    * False turns all of them off in this process. Default true.
    */
   readonly cron?: boolean | Readonly<Record<string, CronMethodOptions>> | undefined;
+  /**
+   * Whether this process repeats a `@DurableCron` run whose process on the same directory has not responded for ten
+   * seconds. A run that only computes for that long can then happen twice. Default false.
+   */
+  readonly takeOverBlockedRuns?: boolean | undefined;
   /** Whether the log says that handlers lack the publisher's context, if `context` is not set. Default true. */
   readonly warnWithoutContext?: boolean | undefined;
 }
@@ -37,7 +42,7 @@ export interface DurableOptions {
   readonly codecs?: readonly PayloadCodec[] | undefined;
 }
 
-const SWITCHES = ['longRetries', 'useToJson', 'followCronJobs', 'warnWithoutContext'] as const;
+const SWITCHES = ['longRetries', 'useToJson', 'followCronJobs', 'takeOverBlockedRuns', 'warnWithoutContext'] as const;
 
 /**
  * Picks these options from those of the module.

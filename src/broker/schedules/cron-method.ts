@@ -3,7 +3,7 @@ import type { LoggerService } from '@nestjs/common';
 import { type Clock, ignore, Semaphore, unreferencedClock, untilAborted, WaitEnd } from '../../common/async/index.js';
 import { type ConsumerReply, type ConsumerRequest, type Engine, errorMessage } from '../../core/index.js';
 import { FailureReason, isBrokersOwn } from '../dispatcher/index.js';
-import { isLive, isOfNode, type RunRecords, type StoredRun } from './run-records.js';
+import { isBlocked, isLive, isOfNode, type RunRecords, type StoredRun } from './run-records.js';
 import { overdueAdvice, runningText } from './schedule-status.js';
 import type { Due, Schedule } from './schedule.js';
 
@@ -22,6 +22,8 @@ export interface CronMethodSettings {
   readonly waitsAtShutdown: boolean;
   /** How long a shutdown would wait without `waitsAtShutdown`. */
   readonly shutdownGraceMs: number;
+  /** Whether a run counts as ended while its process does not respond. */
+  readonly takesOverBlocked: boolean;
 }
 
 interface CronMethodDependencies {
@@ -51,6 +53,12 @@ interface OwnRun {
   readonly ended: WaitEnd;
   /** Set once the method is called. It settles when the method does, or is abandoned. */
   call?: Promise<void>;
+}
+
+/** Why a run cannot start yet. */
+interface Wait {
+  readonly level: 'log' | 'warn';
+  readonly reason: string;
 }
 
 /** Lets one run of a cron method happen at a time over all nodes, and watches the run of this process. */
@@ -137,11 +145,11 @@ export class CronMethod {
       !this.stopped.aborted && !delivery.request.signal.aborted && delivery.merged() === undefined;
     let logged: string | undefined;
     while (isWanted()) {
-      const result = this.isFinishing ? undefined : await this.tryLock(delivery, token).catch(errorMessage);
-      if (typeof result === 'object' && !this.isFinishing) return isWanted() ? result : undefined;
-      if (typeof result === 'string' && result !== logged) {
-        this.deps.logger.log(`the next run of ${this.options.name} waits: ${result}`);
-        logged = result;
+      const result = this.isFinishing ? undefined : await this.tryLock(delivery, token).catch(waitAfter);
+      if (result !== undefined && 'token' in result && !this.isFinishing) return isWanted() ? result : undefined;
+      if (result !== undefined && 'reason' in result && result.reason !== logged) {
+        this.deps.logger[result.level](`the next run of ${this.options.name} waits: ${result.reason}`);
+        logged = result.reason;
       }
       await unreferencedClock.sleep(LOOK_EVERY_MS, this.stopped);
     }
@@ -149,21 +157,26 @@ export class CronMethod {
   }
 
   /** @returns the stored run, or why it must wait */
-  private async tryLock({ due, request }: MethodDelivery, token: string): Promise<StoredRun | string> {
+  private async tryLock({ due, request }: MethodDelivery, token: string): Promise<StoredRun | Wait> {
     const [{ engine, records, clock }, { name }] = [this.deps, this.options];
     // Read before the nodes, so that a node that starts in between is not taken for dead.
     const other = records.get(name).run;
     const nodes = await engine.nodes();
     const self = nodes.find(({ isSelf }) => isSelf);
-    if (self === undefined) return 'this process is not connected to the store';
+    if (self === undefined) return { level: 'log', reason: 'this process is not connected to the store' };
     // With the permit held, a run of this node is one whose end could not be stored.
-    if (other !== undefined && !isOfNode(other, self) && isLive(other, nodes)) return `it ${runningText(other)}`;
+    if (other !== undefined && !isOfNode(other, self) && isLive(other, nodes)) {
+      if (!isBlocked(other, nodes)) return { level: 'log', reason: `it ${runningText(other)}` };
+      // A hang cannot be told from a long computation, so only the user can decide.
+      if (!this.options.takesOverBlocked) return { level: 'warn', reason: blockedText(other) };
+    }
     const startedAt = clock.now();
     const where = { node: self.id, nodeStartedAt: self.startedAtMs, host: self.host, pid: process.pid };
     const run = { token, id: due.id, schedule: due.name, startedAt, overdueAt: this.overdueAt(startedAt), ...where };
     const task = request.headers['mmmq-redrive'];
     const change = task === undefined ? { run } : { run, redrive: { task, id: due.id } };
-    return (await records.replace(name, other?.token, change)) ? run : 'another process has started a run';
+    if (await records.replace(name, other?.token, change)) return run;
+    return { level: 'log', reason: 'another process has started a run' };
   }
 
   private overdueAt(startedAt: number): number {
@@ -217,4 +230,16 @@ export class CronMethod {
       void unreferencedClock.sleep(LOOK_EVERY_MS, this.stopped).then(() => this.removeRun(token));
     }
   }
+}
+
+function waitAfter(error: unknown): Wait {
+  return { level: 'log', reason: errorMessage(error) };
+}
+
+function blockedText(run: StoredRun): string {
+  return (
+    `it ${runningText(run)}, which does not respond. If that process hangs, kill it or run ` +
+    `"mmmq schedules abandon ${run.schedule}". To take over such runs after ten seconds, give MmmqModule the option ` +
+    'handlers.takeOverBlockedRuns: true. A run that blocks the event loop for that long can then happen twice.'
+  );
 }

@@ -89,7 +89,11 @@ export function isOfNode(run: StoredRun, { id, startedAtMs }: EngineNode): boole
 
 /** The node of an abandoned run ends it and stores its outcome, unless its event loop is blocked. */
 export function isLive(run: StoredRun, nodes: readonly EngineNode[]): boolean {
-  const node = nodes.find((each) => isOfNode(run, each));
-  if (node === undefined) return nodes.some(({ isJoining }) => isJoining);
-  return !(run.isAbandoned === true && node.isUnresponsive === true);
+  if (!nodes.some((node) => isOfNode(run, node))) return nodes.some(({ isJoining }) => isJoining);
+  return !(run.isAbandoned === true && isBlocked(run, nodes));
+}
+
+/** Only a directory lists a node that has stopped responding. The other engines drop it. */
+export function isBlocked(run: StoredRun, nodes: readonly EngineNode[]): boolean {
+  return nodes.some((node) => isOfNode(run, node) && node.isUnresponsive === true);
 }

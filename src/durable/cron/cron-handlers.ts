@@ -63,7 +63,9 @@ function addMethod(
   }
   const waitsAtShutdown = handler.declarations.some(({ waitForCompletion }) => waitForCompletion);
   const { shutdownGraceMs } = host.get<LocalSettings>(LOCAL_SETTINGS).broker;
-  const method = schedules.addMethod({ name: handler.name, overdueAfterMs, waitsAtShutdown, shutdownGraceMs }, enabled);
+  const takesOverBlocked = host.options.handlers?.takeOverBlockedRuns ?? false;
+  const settings = { name: handler.name, overdueAfterMs, waitsAtShutdown, shutdownGraceMs, takesOverBlocked };
+  const method = schedules.addMethod(settings, enabled);
   Lifecycle.of(host.modules).add(Layer.APPLICATION, method);
   host.listen(handler, DELIVERY, async (_content, context) => {
     const due = partsOfId(context.id ?? '');
