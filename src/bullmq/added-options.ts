@@ -20,6 +20,22 @@ export interface WorkerSupervision<Job> {
   allowRemoteCancel?: boolean | undefined;
 }
 
+// oxlint-disable-next-line typescript/no-explicit-any -- no other type compiles in arithmetic and may be missing
+type Unchecked = any;
+
+/**
+ * Lets a field that may be a number be used as one, as in `job.opts.priority > 5`. The fields stay optional, so that
+ * every job has this type. Other fields keep their types, from which a callback gets the types of its parameters.
+ */
+type UncheckedNumbers<Fields> = {
+  [Key in keyof Fields as Fields[Key] extends number ? never : number extends Fields[Key] ? Key : never]?: Unchecked;
+};
+
+/** A job keeps the options that BullMQ does not know, such as Bull's `timeout`. */
+interface UncheckedOptions<Job> {
+  opts: UncheckedNumbers<Job[keyof Job & 'opts']> & { timeout?: Unchecked; [name: string]: Unchecked };
+}
+
 declare module 'bullmq' {
   interface DefaultJobOptions {
     /** On mmmq, the groups of a queue take turns, and `setGroupLimits` limits each. Redis ignores this option. */
@@ -29,5 +45,5 @@ declare module 'bullmq' {
   /** Merges with BullMQ's class and adds nothing. It brings the name into scope without an import. */
   interface Job {}
 
-  interface WorkerOptions extends WorkerSupervision<Job> {}
+  interface WorkerOptions extends WorkerSupervision<Job & UncheckedNumbers<Job> & UncheckedOptions<Job>> {}
 }
