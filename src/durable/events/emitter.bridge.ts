@@ -43,7 +43,12 @@ function sourceOf(emitters: readonly EventEmitter2[], { modules }: HandlerHost):
   const options = providersOf(modules)
     .filter(({ token }) => typeof token === 'symbol' && token.description === OPTIONS_TOKEN)
     .map(({ instance }) => instance as { inheritRequestContextId?: boolean } | undefined);
-  const scopes = new TenantScopes(options.some((each) => each?.inheritRequestContextId));
+  const inheritsContextId = options.some((each) => each?.inheritRequestContextId);
+  const scoped = inheritsContextId ? providersOf(modules).filter((each) => !each.isDependencyTreeStatic()) : [];
+  const scopes = new TenantScopes(
+    inheritsContextId,
+    scoped.map(({ token }) => token),
+  );
   return {
     findsTenant: (payload) => scopes.findsTenant(payload),
     contextIdOf: (payload, hadTenant) => scopes.contextIdOf(payload, hadTenant),
