@@ -35,8 +35,10 @@ export interface Listener {
   readonly schema?: ContentSchema | undefined;
   readonly inbox?: InboxConsumer | undefined;
   readonly options: MessageListenerOptions;
-  /** Its method gets no context, and an error after its timeout uses a resend like any other. */
+  /** Its method gets no context. */
   readonly isDurableHandler?: boolean | undefined;
+  /** If set, an error after the timeout uses a resend like any other, and this is called when one has. */
+  readonly onTimeoutCounted?: (() => void) | undefined;
   /** @throws whatever the method throws or rejects with */
   call(content: unknown, context: MessageContext): Promise<void>;
 }

@@ -213,8 +213,11 @@ export class MessageExecutor {
       if (restoring === undefined) return await attempt();
       return await runInContext(restoring, contextInHeaders(context.headers), attempt);
     } catch (thrown) {
-      const excuse = listener.isDurableHandler === true ? NEVER_ABORTED : signal;
+      const excuse = listener.onTimeoutCounted === undefined ? signal : NEVER_ABORTED;
       const failure = this.failed(`${this.log.describe(context)}: ${listener.name}`, readable(thrown), excuse, isRead);
+      // The result of an abandoned call is ignored.
+      if (failure.kind === 'error' && signal.aborted && message.deadline?.abandoned.aborted !== true)
+        listener.onTimeoutCounted?.();
       // After a shutdown, the next process tries again.
       const failed = this.isStopping ? { ...message, isLastAttempt: () => false } : message;
       void reportError(this.settings, thrown, failed, { ...failure, listener: listener.name, event });

@@ -1,7 +1,8 @@
-import type { InjectionToken } from '@nestjs/common';
+import { type InjectionToken, Logger } from '@nestjs/common';
 import type { ModuleRef, ModulesContainer } from '@nestjs/core';
 import { RetentionService } from '../broker/management/index.js';
 import { modulesWith } from '../common/lifecycle/index.js';
+import { SafeLogger } from '../common/telemetry/index.js';
 import { loadToPlain, type ToPlain } from '../common/typed-topic/index.js';
 import { ConsumerEndpoint, type Listener, ListenerExplorer } from '../consumer/index.js';
 import { TopicPattern } from '../core/index.js';
@@ -31,6 +32,7 @@ export class DurableHandlers implements HandlerHost {
   readonly longFailures: Map<string, unknown> = new Map();
   pendingWrites = 0;
   toPlain: ToPlain | undefined;
+  private readonly warnedOfTimeout = new Set<string>();
   private connected: Promise<void> | undefined;
 
   constructor(
@@ -58,8 +60,18 @@ export class DurableHandlers implements HandlerHost {
       patterns: [TopicPattern.of(topic)],
       options: { name },
       isDurableHandler: true,
+      onTimeoutCounted: this.options.handlers?.retryTimeouts === true ? undefined : () => this.warnOfTimeout(label),
       call,
     });
+  }
+
+  private warnOfTimeout(label: string): void {
+    if (this.options.handlers?.retryTimeouts === false || this.warnedOfTimeout.has(label)) return;
+    this.warnedOfTimeout.add(label);
+    new SafeLogger(new Logger('MmmqModule')).warn(
+      `${label} has failed after its timeout, which uses a retry, so its message can become a dead letter; to retry ` +
+        'such failures without limit, set handlers.retryTimeouts to true. False turns this warning off',
+    );
   }
 
   private async connectAll(): Promise<void> {

@@ -10,6 +10,11 @@ export interface HandlersOptions {
    * `events.listeners` override it. Default false, or true with `defaults: '0.7'`.
    */
   readonly longRetries?: boolean | undefined;
+  /**
+   * Whether a handler that fails after its timeout is retried without limit, or until `maxAttempts`. By default, such a
+   * failure uses a retry, and a handler's first one logs a warning, which false turns off.
+   */
+  readonly retryTimeouts?: boolean | undefined;
   /** Whether payloads follow `toJSON` and `@Exclude`. Default false, or true with `defaults: '0.7'`. */
   readonly useToJson?: boolean | undefined;
   /**
@@ -42,7 +47,14 @@ export interface DurableOptions {
   readonly codecs?: readonly PayloadCodec[] | undefined;
 }
 
-const SWITCHES = ['longRetries', 'useToJson', 'followCronJobs', 'takeOverBlockedRuns', 'warnWithoutContext'] as const;
+const SWITCHES = [
+  'longRetries',
+  'retryTimeouts',
+  'useToJson',
+  'followCronJobs',
+  'takeOverBlockedRuns',
+  'warnWithoutContext',
+] as const;
 
 /**
  * Picks these options from those of the module.
