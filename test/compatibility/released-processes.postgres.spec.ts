@@ -37,7 +37,8 @@ describe.each(withJobs)("a process of release %s, next to today's code on Postgr
   });
 });
 
-describe.each(SHARING_RELEASES)("a node of release %s and one of today's package on PostgreSQL", (commit) => {
+const sharing = releasesInGate(SHARING_RELEASES);
+describe.each(sharing)("a node of release %s and one of today's package on PostgreSQL", (commit) => {
   it.each([
     ['released', 'today'],
     ['today', 'released'],

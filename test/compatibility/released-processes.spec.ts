@@ -4,7 +4,7 @@ import { brokerApplication } from '../support/broker-application.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { releasesInGate } from '../support/sweep-budget.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { JOB_ROW_RELEASES } from './fixture.js';
+import { JOB_ROW_RELEASES, SHARING_RELEASES } from './fixture.js';
 import { GATE_PAIRS, itSharesADirectory } from './released-pairs.js';
 import { expectJobsBothWays, startReleasedWorker } from './released-worker.js';
 
@@ -45,7 +45,8 @@ describe.each(withJobs)("a process of release %s, next to today's code", (commit
   });
 });
 
-// test/queues/released-pairs.spec.ts has the other pairs, and the release before.
-describe.each(['0ac95589', 'f633f18a'])("a process of release %s and one of today's on a directory", (commit) => {
+// test/queues/released-pairs.spec.ts has the other pairs.
+const sharing = releasesInGate(SHARING_RELEASES);
+describe.each(sharing)("a process of release %s and one of today's on a directory", (commit) => {
   itSharesADirectory(commit, GATE_PAIRS, run, newDirectory);
 });

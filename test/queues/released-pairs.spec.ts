@@ -1,5 +1,6 @@
 import { describe } from '@jest/globals';
-import { GATE_PAIRS, itSharesADirectory, OTHER_PAIRS } from '../compatibility/released-pairs.js';
+import { SHARING_RELEASES } from '../compatibility/fixture.js';
+import { itSharesADirectory, OTHER_PAIRS } from '../compatibility/released-pairs.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 
@@ -7,10 +8,6 @@ const newDirectory = temporaryDirectories();
 const run = nodeProcesses();
 
 // test/compatibility/released-processes.spec.ts has the pairs that the gate runs.
-describe.each(['0ac95589', 'f633f18a'])("a process of release %s and one of today's on a directory", (commit) => {
+describe.each(SHARING_RELEASES)("a process of release %s and one of today's on a directory", (commit) => {
   itSharesADirectory(commit, OTHER_PAIRS, run, newDirectory);
-});
-
-describe("a process of release c11eca9b and one of today's package on a directory", () => {
-  itSharesADirectory('c11eca9b', [...GATE_PAIRS, ...OTHER_PAIRS], run, newDirectory);
 });
