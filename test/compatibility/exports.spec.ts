@@ -59,6 +59,7 @@ const SETTINGS_FILES: Record<string, { without: RegExp; engine?: string; values?
   c11eca9b: FILES_WITH_QUEUES,
   '0ac95589': FILES_WITH_QUEUES,
   f633f18a: FILES_WITH_QUEUES,
+  '9de22889': FILES_WITH_QUEUES,
 };
 
 /** Replaces an example that names a file. */

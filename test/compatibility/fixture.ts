@@ -17,6 +17,7 @@ export const RELEASES = [
   { commit: 'c11eca9b', folder: 'c11eca9b' },
   { commit: '0ac95589', folder: '0ac95589' },
   { commit: 'f633f18a', folder: 'f633f18a' },
+  { commit: '9de22889', folder: '9de22889' },
 ];
 
 /** The releases that have engines and an admin API. Their folders have their names. */
