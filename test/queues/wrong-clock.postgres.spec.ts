@@ -1,6 +1,6 @@
 import os from 'node:os';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
-import { Queue, Worker } from 'bullmq';
+import { FlowProducer, Queue, Worker } from 'bullmq';
 import type { Session } from '../../src/bullmq/session.js';
 import { processLogger } from '../../src/common/telemetry/index.js';
 import { type QueueCall, RetentionSweep } from '../../src/queues/model/index.js';
@@ -69,6 +69,79 @@ describe.each(['dir', 'url', 'postgres'] as const)('the age of finished jobs, wi
     const { failJob, sweep } = await open(kind, 8 * DAY_MS);
     expect([await sweep(), await failJob(), await sweep(), await sweep({ trustsClock: true })]).toEqual([3, 4, 4, 1]);
   });
+});
+
+describe.each(['dir', 'url', 'postgres'] as const)('the id of a job that the guard keeps, with %s', (kind) => {
+  /** Its producer has no options. The flow `import` has completed, and so has `report`. */
+  async function afterGap(gapMs: number, rule: object = { age: 3_600 }) {
+    const connect = await newStore(kind);
+    const [queue, flows] = [keep(new Queue('mail', connect())), keep(new FlowProducer(connect()))];
+    const { call } = (queue.getBackend() as unknown as { session: Session }).session;
+    const node = (jobId: string) => ({ name: 'job', queueName: 'mail', opts: { jobId } });
+    const addFlow = () => flows.add({ ...node('import'), children: [node('part')] });
+    await addFlow();
+    await queue.add('job', {}, { jobId: 'report' });
+    const worker = keep(new Worker('mail', null, connect()));
+    for (let count = 0; count < 3; count += 1) {
+      const job = await worker.getNextJob('token');
+      await job.log('old');
+      const finish = { id: job.id, token: 'token', finishedOn: Date.now() - gapMs, keep: {} };
+      await call('complete', queue.qualifiedName, finish as never, '1');
+    }
+    await worker.close();
+    await call('setRetention', queue.qualifiedName, { completed: rule, failed: {} });
+    const add = async (jobId: string, options = {}) => (await queue.add('job', {}, { jobId, ...options })).getState();
+    return { queue, call, add, addFlow };
+  }
+
+  it('is free, and the other jobs stay', async () => {
+    const { queue, add } = await afterGap(3 * DAY_MS);
+    expect([await add('report'), await add('report')]).toEqual(['waiting', 'waiting']);
+    expect(await queue.getJobCounts('waiting', 'completed')).toEqual({ waiting: 1, completed: 2 });
+    expect((await queue.getJobLogs('report')).logs).toEqual([]);
+  });
+
+  it('is free for all jobs of a flow', async () => {
+    const { queue, addFlow } = await afterGap(3 * DAY_MS);
+    await addFlow();
+    expect([await queue.getJobState('import'), await queue.getJobState('part')]).toEqual([
+      'waiting-children',
+      'waiting',
+    ]);
+    expect(await (await queue.getJob('import')).getDependenciesCount()).toMatchObject({ processed: 0, unprocessed: 1 });
+  });
+
+  it('stays taken if the sweep would not remove the job, or the clock has jumped', async () => {
+    const { queue, call, add } = await afterGap(3 * DAY_MS);
+    const states = [await add('report', { removeOnComplete: false })];
+    for (const completed of [{ count: 5 }, { age: 4 * 86_400 }]) {
+      await call('setRetention', queue.qualifiedName, { completed, failed: {} });
+      states.push(await add('report'));
+    }
+    setClockAhead(2 * DAY_MS);
+    states.push(await add('report'));
+    setClockAhead(0);
+    await call('setRetention', queue.qualifiedName, { completed: { age: 1, sparedUntil: Date.now() }, failed: {} });
+    states.push(await add('report'));
+    expect(states).toEqual(Array(5).fill('completed'));
+  });
+});
+
+it("counts the age of a queue's recent jobs, although another queue has a gap", async () => {
+  const connect = await newStore('dir');
+  const queues = [keep(new Queue('mail', connect())), keep(new Queue('pdf', connect()))];
+  const { call } = (queues[0].getBackend() as unknown as { session: Session }).session;
+  for (const [index, queue] of queues.entries()) {
+    await queue.add('job', {});
+    const worker = keep(new Worker(queue.name, null, connect()));
+    const { id } = await worker.getNextJob('token');
+    await worker.close();
+    const finish = { id, token: 'token', finishedOn: Date.now() - [3 * DAY_MS, 2_000_000][index], keep: {} };
+    await call('complete', queue.qualifiedName, finish as never, '1');
+    await call('setRetention', queue.qualifiedName, { completed: { age: 1_800 }, failed: {} });
+  }
+  await new RetentionSweep().run(call);
+  expect(await Promise.all(queues.map((queue) => queue.getCompletedCount()))).toEqual([1, 0]);
 });
 
 // This comes last, because it ends the first hour of the process.

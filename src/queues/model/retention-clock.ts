@@ -8,7 +8,6 @@ import {
   systemClock,
   UNUSUAL_GAP_MS,
 } from '../../common/async/index.js';
-import type { RetainedList } from './rules/index.js';
 
 const MS_PER_SECOND = 1_000;
 
@@ -36,7 +35,7 @@ export function clockDoubtMs(age: number, quietSince?: number): number {
 }
 
 /** When the last job of these lists' queues finished, apart from those of the last hour. */
-export function quietSinceOf(lists: readonly RetainedList[]): number | undefined {
+export function quietSinceOf(lists: readonly { readonly quietSince?: number | undefined }[]): number | undefined {
   const latest = lists.reduce((max, { quietSince = -Infinity }) => Math.max(max, quietSince), -Infinity);
   return latest === -Infinity ? undefined : latest;
 }

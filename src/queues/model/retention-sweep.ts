@@ -45,7 +45,9 @@ export class RetentionSweep {
     const lists = await call('listRetained', queue, this.options.rules);
     const quietSince = this.options.trustsClock === true ? undefined : quietSinceOf(lists);
     for (const list of lists) {
-      const swept = list.hasExpired ? await this.#sweep(call, list, quietSince) : undefined;
+      // If all of a queue's jobs have finished in the last hour, no gap has added to their age.
+      const gapStart = list.quietSince === undefined ? undefined : quietSince;
+      const swept = list.hasExpired ? await this.#sweep(call, list, gapStart) : undefined;
       removed += swept?.removed ?? 0;
       nextInMs = Math.min(nextInMs, list.nextInMs ?? Infinity, swept?.nextInMs ?? Infinity);
     }

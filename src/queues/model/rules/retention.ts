@@ -1,4 +1,5 @@
-import { GAP_GRACE_MS } from '../../../common/async/index.js';
+import { areTimersFake, GAP_GRACE_MS, UNUSUAL_GAP_MS } from '../../../common/async/index.js';
+import { clockDoubtMs } from '../retention-clock.js';
 import type { Job, Position, QueueState, Transaction } from '../state/index.js';
 import { ALL_QUEUES } from './erasing.js';
 import { find, stateOfChild } from './flows.js';
@@ -141,6 +142,28 @@ function isNeededByParent(tx: Transaction, queue: QueueState, job: Job): boolean
   const parent = find(tx, job.details?.parent);
   if (parent === undefined || parent.job.state === 'completed') return false;
   return parent.job.state !== 'failed' || stateOfChild(parent, { queue, job }) === 'pending';
+}
+
+/**
+ * After a long gap, the sweep keeps expired jobs for a while, because the clock may be ahead. Such a job must not make
+ * a new job with its id a duplicate, which would lose that one for good. So the add removes it.
+ * @param added its options stand for those of the stored job, whose body a write cannot load
+ */
+export function freeExpiredId(
+  tx: Transaction,
+  queue: QueueState,
+  added: { readonly id: string | undefined; readonly options: object },
+): void {
+  const job = added.id === undefined ? undefined : queue.jobs.get(added.id);
+  if (job?.state !== 'completed' && job?.state !== 'failed') return;
+  // Nothing is swept under fake timers, so nothing is held back either.
+  if (areTimersFake() || (Reflect.get(added.options, REMOVAL_OPTIONS[job.state]) ?? null) !== null) return;
+  const { age, sparedUntil = 0 } = storedRuleOf(queue, job.state);
+  if (age === undefined || job.score <= sparedUntil) return;
+  if (tx.now - (lastFinishBeforeGrace(tx, queue) ?? tx.now) <= UNUSUAL_GAP_MS) return;
+  // A jump that this process has seen is no downtime.
+  const expiredUntil = tx.now - clockDoubtMs(age) - age * MS_PER_SECOND;
+  if (job.score <= expiredUntil && !isNeededByParent(tx, queue, job)) discard(tx, queue, job);
 }
 
 /** The view of a finished job has a deferred failure if its options could not be read. */

@@ -1,0 +1,51 @@
+import { join, resolve } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { releasedSource } from '../queues/support/released-source.js';
+import { nodeProcesses } from '../support/node-process.js';
+import { PostgresServer } from '../support/postgres-server.js';
+import { temporaryDirectories } from '../support/temporary-directory.js';
+
+const PROGRAM = join(import.meta.dirname, 'daily-job.program.mjs');
+const HOUR_MS = 3_600_000;
+const HOURS_AGO = { friday: 97, monday: 25, tuesday: 0 };
+
+const newDirectory = temporaryDirectories();
+const run = nodeProcesses();
+let server: PostgresServer;
+beforeAll(async () => {
+  server = await PostgresServer.start();
+});
+afterAll(() => server.stop());
+
+/** @returns for each day, the results on a directory and on PostgreSQL */
+async function runDays(root: string, hoursAgo: number[]): Promise<object[][]> {
+  const cwd = await newDirectory();
+  const stores = [{ dir: './data' }, { postgres: { url: await server.createDatabase(), timeoutMs: 60_000 } }];
+  const days = [];
+  for (const hours of hoursAgo) {
+    const program = run(PROGRAM, { cwd, env: { SETTINGS: JSON.stringify({ root, stores, agoMs: hours * HOUR_MS }) } });
+    days.push(JSON.parse((await program.printed(/results: (.*)\n/))[1]));
+    expect(await program.ended()).toMatchObject({ code: 0 });
+  }
+  return days;
+}
+
+const onBoth = (...days: object[]) => days.map((day) => [day, day]);
+const ONCE = { imports: 1 };
+
+describe('a short process that adds the same job id after a gap', () => {
+  it('runs it once a day on release f633f18a', async () => {
+    const { root } = await releasedSource('f633f18a');
+    expect(await runDays(root, Object.values(HOURS_AGO))).toMatchObject(onBoth(ONCE, ONCE, ONCE));
+  });
+
+  it("keeps Friday's other job on release 9de22889, because the clock may be ahead", async () => {
+    const { root } = await releasedSource('9de22889');
+    expect(await runDays(root, [HOURS_AGO.friday, HOURS_AGO.monday])).toMatchObject(onBoth({ kept: 2 }, { kept: 3 }));
+  });
+
+  it('does both today', async () => {
+    const expected = onBoth({ ...ONCE, kept: 2 }, { ...ONCE, kept: 3 }, ONCE);
+    expect(await runDays(resolve('dist'), Object.values(HOURS_AGO))).toMatchObject(expected);
+  });
+});
