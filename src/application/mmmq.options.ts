@@ -124,6 +124,11 @@ export interface JobsOptions {
    * `onApplicationShutdown`, so a hook can tell a job to end. Default true.
    */
   readonly drainBeforeHooks?: boolean | undefined;
+  /**
+   * Resumes a stopped processor during a shutdown while the process waits for a job of its queue. With false, only the
+   * active jobs end, and no others start. It has no effect with `drainBeforeHooks: false`. Default true.
+   */
+  readonly drainAwaitedJobs?: boolean | undefined;
 }
 
 /** The options of `OperationsModule`. One of `auth`, `guards` and `devSignIn` must protect the routes. */

@@ -42,7 +42,7 @@ export const OPTION_NAMES: readonly string[] = optionNames<MmmqOptions>({
   handlers: true,
   codecs: true,
 });
-const JOB_SWITCHES = ['startAfterHooks', 'drainBeforeHooks'] as const;
+const JOB_SWITCHES = ['startAfterHooks', 'drainBeforeHooks', 'drainAwaitedJobs'] as const;
 const JOBS = optionNames<JobsOptions>({
   defaultJobOptions: true,
   removeOnComplete: true,
@@ -52,6 +52,7 @@ const JOBS = optionNames<JobsOptions>({
   telemetry: true,
   startAfterHooks: true,
   drainBeforeHooks: true,
+  drainAwaitedJobs: true,
 });
 /** Options that are often put next to `defaultJobOptions`. */
 const JOB_DEFAULTS = ['attempts', 'backoff', 'priority', 'keepLogs'];

@@ -38,5 +38,6 @@ export { type RowWriter, runSchema, SharedWrites } from './shared-writes.js';
 export { trackTransactions, withTransaction } from './tracked-transactions.js';
 export { scopeContext, TransactionScope } from './transaction-scope.js';
 export type { AppendValue, CurrentTransaction, OutboxTransaction } from './transaction.port.js';
+export { dropIfUnhandled } from './unhandled-rejections.js';
 export { leavesTrackedTransaction } from './unprotected-calls.js';
 export { withoutTransaction } from './without-transaction.js';

@@ -15,13 +15,23 @@ import { aroundMethod } from './wrap-method.js';
 
 const IGNORED: unique symbol = Symbol.for('mmmq.ignored-rejections');
 /** What to do after ignoring the error of a call. It is null for the error of a transaction. Both builds share it. */
-const shared = globalThis as { [IGNORED]?: WeakMap<object, (() => void) | null> };
+const shared = globalThis as { [IGNORED]?: WeakMap<object, Reaction | null> };
+
+type Reaction = (reason: unknown) => void;
 
 /**
  * For the error of a call whose transaction has failed. It also covers each error that has this one as a cause.
  * @param onIgnored is called if nobody has handled the error
  */
 export function ignoreIfUnhandled(error: unknown, onIgnored: () => void = ignore): void {
+  dropIfUnhandled(error, (reason) => {
+    onIgnored();
+    warnOfIgnoredRejection(errorMessage(reason));
+  });
+}
+
+/** Like {@link ignoreIfUnhandled}, for any error, and without the warning. */
+export function dropIfUnhandled(error: unknown, onIgnored: Reaction = ignore): void {
   if (!isObject(error)) return;
   const ignored = (shared[IGNORED] ??= new WeakMap());
   if (!ignored.has(error)) ignored.set(error, onIgnored);
@@ -32,8 +42,7 @@ export function ignoreIfUnhandled(error: unknown, onIgnored: () => void = ignore
 function filterEvent(emit: () => unknown, [event, reason]: readonly unknown[]): unknown {
   const onIgnored = event === 'unhandledRejection' ? reactionTo(reason) : undefined;
   if (onIgnored === undefined) return emit();
-  onIgnored();
-  warnOfIgnoredRejection(errorMessage(reason));
+  onIgnored(reason);
   return true;
 }
 
@@ -51,7 +60,7 @@ export function reportIfUnhandled(error: unknown, isOfCall: boolean): unknown {
 }
 
 /** The outermost error that is known decides. */
-function reactionTo(error: unknown): (() => void) | undefined {
+function reactionTo(error: unknown): Reaction | undefined {
   const ignored = shared[IGNORED];
   const known = causesOf(error).find((cause) => ignored?.has(cause));
   return (known && ignored?.get(known)) ?? undefined;

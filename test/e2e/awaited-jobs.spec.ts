@@ -172,6 +172,13 @@ it.each(['onApplicationBootstrap', 'onModuleDestroy'])('%s can await a flow over
   expect(started).toEqual(['pdf', 'mail']);
 });
 
+it('a shutdown that starts jobs for a wait names the option against that once', async () => {
+  const awaitJobs = async () => Promise.all((await addMails(3)).map(resultOf));
+  await start([processor('mail')], { onModuleDestroy: () => awaitJobs().then(() => sleep(MOMENT_MS)) });
+  await close();
+  expect(warningsOf('jobs.drainAwaitedJobs: false')).toHaveLength(1);
+});
+
 it('hooks can await jobs under fake timers', async () => {
   const awaitJob = async () => resultOf(await queue().add('mail', {}));
   const hooks = { onApplicationBootstrap: awaitJob, onModuleDestroy: awaitJob };
@@ -182,7 +189,7 @@ it('hooks can await jobs under fake timers', async () => {
   expect(started).toHaveLength(2);
 });
 
-it.each(['startAfterHooks', 'drainBeforeHooks'])('jobs.%s must be a boolean', (name) => {
+it.each(['startAfterHooks', 'drainBeforeHooks', 'drainAwaitedJobs'])('jobs.%s must be a boolean', (name) => {
   expect(() => MmmqModule.forRoot({ jobs: { [name]: 'false' } })).toThrow(new RegExp(`jobs.${name}.*true or false`));
 });
 

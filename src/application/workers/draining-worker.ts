@@ -20,6 +20,8 @@ const IDLE_MS = 1_000;
  */
 export class DrainingWorker {
   stage: 'drain' | 'settle' | 'hooks' = 'drain';
+  /** Whether a wait or a poll has made it start a job. */
+  hasServedDemand = false;
   readonly #endsAtMs: number;
   /** The jobs that have started during the shutdown. */
   readonly #late = new WeakSet<Job>();
@@ -61,7 +63,8 @@ export class DrainingWorker {
     if (managed.worker.isPaused() || managed.active.size > 0) this.#busyAtMs = monotonicMs();
     if (managed.isLeftToApplication) return;
     const activeIds = new Set(Array.from(managed.active, ({ id }) => id));
-    const isUnserved = ({ queue, id, atMs, state }: Demand): boolean =>
+    const isUnserved = ({ queue, id, atMs, state, isBlocked }: Demand): boolean =>
+      isBlocked !== true &&
       atMs > this.#putBackAtMs &&
       state !== 'active' &&
       (queue !== managed.queue || !(activeIds.has(id) || this.#ended.has(id)));
@@ -72,10 +75,11 @@ export class DrainingWorker {
     if (this.managed.isLeftToApplication) return true;
     this.#late.add(job);
     this.#busyAtMs = monotonicMs();
-    if (this.stage === 'drain' || this.#queuePolls.length > 0) return true;
-    if (this.#isAwaited(job) && !this.#ended.has(job.id)) return true;
-    this.#beforePutBack();
-    return false;
+    const startsAny = this.stage === 'drain' || this.#queuePolls.length > 0;
+    const mayStart = startsAny || (this.#isAwaited(job) && !this.#ended.has(job.id));
+    if (mayStart) this.hasServedDemand ||= this.#demands.length > 0;
+    else this.#beforePutBack();
+    return mayStart;
   }
 
   async mayFail(job: Job, error: unknown): Promise<boolean> {

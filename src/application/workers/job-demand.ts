@@ -16,6 +16,8 @@ export interface Demand {
   atMs: number;
   /** The job's state at the last {@link JobDemand.readStates}. */
   state?: string | undefined;
+  /** Whether a shutdown has found that no worker of this process could help the job along. */
+  isBlocked?: boolean | undefined;
 }
 
 export type Wait = Demand & JobWait;

@@ -1,14 +1,10 @@
 import { monotonicMs, pause, pauseInBackground } from '../../common/async/index.js';
 import type { SafeLogger } from '../../common/telemetry/index.js';
 import type { ManagedWorker } from './connection-types.js';
-import { CHECK_EVERY_MS, DrainingWorker, WAIT_REJECTED } from './draining-worker.js';
-import type { JobDemand, Wait } from './job-demand.js';
-import { stuckWaits } from './stuck-waits.js';
+import { CHECK_EVERY_MS, DrainingWorker } from './draining-worker.js';
+import type { JobDemand } from './job-demand.js';
+import type { WaitReview } from './wait-review.js';
 
-/** A review reads the state of each awaited job. */
-const REVIEW_EVERY_MS = 250;
-/** A wait must be stuck in several reviews, even without a grace period. */
-const MIN_PATIENCE_MS = 1_000;
 /** A hook can wait for a job in ways that we cannot see, such as by polling its own table. */
 const WARN_AFTER_MS = 10_000;
 const OPTION = 'set jobs.drainBeforeHooks: false';
@@ -16,16 +12,18 @@ const OPTION = 'set jobs.drainBeforeHooks: false';
 /** Stops the workers before the shutdown hooks, except for the jobs that this process waits for. */
 export class JobShutdown {
   readonly #all: readonly DrainingWorker[];
-  #stuckSinceMs = new Map<Wait, number>();
-  #hasRejected = false;
+  #hasWarnedOfLateJobs = false;
   #warnAtMs = Infinity;
-  #isDrained = false;
   #isOver = false;
 
-  /** @param open the workers that have not closed yet */
+  /**
+   * @param open the workers that have not closed yet
+   * @param demand what the workers resume for
+   */
   constructor(
     private readonly open: ReadonlySet<ManagedWorker>,
-    private readonly demand: JobDemand,
+    demand: JobDemand,
+    private readonly review: WaitReview,
     private readonly graceMs: number,
     private readonly logger: SafeLogger,
   ) {
@@ -34,15 +32,17 @@ export class JobShutdown {
 
   /** Resolves when the hooks may begin. */
   async drain(): Promise<void> {
-    void this.#repeat(REVIEW_EVERY_MS, () => this.#review());
+    // Otherwise a wait for a job that cannot run would start the other jobs of its queue.
+    await this.review.untilFirstResult();
+    this.#followDemand();
     await this.#until(({ isDrained }) => isDrained);
     for (const worker of this.#all) worker.stage = 'settle';
     const endsAtMs = monotonicMs() + this.graceMs;
     await this.#until(({ hasLateJob }) => !hasLateJob || monotonicMs() >= endsAtMs);
     for (const worker of this.#all) worker.stage = 'hooks';
-    this.#isDrained = true;
+    this.review.onDrained();
     this.#warnAtMs = monotonicMs() + WARN_AFTER_MS;
-    void this.#repeat(CHECK_EVERY_MS, () => this.#followDemand());
+    void this.#followDuringHooks();
     this.#warnOfUnfinishedJobs();
   }
 
@@ -62,6 +62,7 @@ export class JobShutdown {
 
   #followDemand(): void {
     for (const worker of this.#workers) worker.followDemand();
+    this.#warnOfLateJobs();
   }
 
   async #until(isDone: (worker: DrainingWorker) => boolean): Promise<void> {
@@ -71,35 +72,22 @@ export class JobShutdown {
     }
   }
 
-  async #repeat(everyMs: number, step: () => unknown): Promise<void> {
+  async #followDuringHooks(): Promise<void> {
     while (!this.#isOver) {
-      await step();
-      await pauseInBackground(everyMs);
+      this.#followDemand();
+      if (monotonicMs() >= this.#warnAtMs) this.#warnOfPause();
+      await pauseInBackground(CHECK_EVERY_MS);
     }
   }
 
-  /** Nest waits for open requests and for hooks, so a wait that cannot end would block the shutdown. */
-  async #review(): Promise<void> {
-    const waits = [...this.demand.waits];
-    await this.demand.readStates();
-    if (!this.#isDrained) return;
-    const stuck = await stuckWaits(waits, [...this.open]);
-    if (this.#isOver) return;
-    const nowMs = monotonicMs();
-    this.#stuckSinceMs = new Map(stuck.map((wait) => [wait, this.#stuckSinceMs.get(wait) ?? nowMs]));
-    for (const [wait, sinceMs] of this.#stuckSinceMs)
-      if (nowMs - sinceMs >= Math.max(this.graceMs, MIN_PATIENCE_MS)) this.#reject(wait);
-    if (nowMs >= this.#warnAtMs) this.#warnOfPause();
-  }
-
-  #reject(wait: Wait): void {
-    if (!this.demand.waits.delete(wait)) return;
-    wait.reject(new Error(WAIT_REJECTED));
-    if (this.#hasRejected) return;
-    this.#hasRejected = true;
+  /** We cannot see whether a request or a hook needs the result of a wait, so the application has to say that. */
+  #warnOfLateJobs(): void {
+    const serving = this.#hasWarnedOfLateJobs ? undefined : this.#all.find(({ hasServedDemand }) => hasServedDemand);
+    if (serving === undefined) return;
+    this.#hasWarnedOfLateJobs = true;
     this.logger.warn(
-      `waitUntilFinished of job ${wait.queue}:${wait.id} is rejected, because it holds up the shutdown and no worker ` +
-        `is running that job; to wait without a limit, ${OPTION}`,
+      `jobs of ${serving.managed.worker.name} start during the shutdown, because this process waits for a job, and ` +
+        'a hook may close what they use; if no request, job or hook needs the result, set jobs.drainAwaitedJobs: false',
     );
   }
 

@@ -7,6 +7,7 @@ import type { Client, ManagedWorker } from './connection-types.js';
 import { JobDemand } from './job-demand.js';
 import { JobShutdown } from './job-shutdown.js';
 import { JobStartup } from './job-startup.js';
+import { WaitReview } from './wait-review.js';
 
 /** Starts and stops BullMQ's objects on the connection of one application. Those on others stay untouched. */
 export class JobWorkers implements Part {
@@ -17,6 +18,7 @@ export class JobWorkers implements Part {
   readonly #hooks = new AsyncLocalStorage<{ areRunning: boolean }>();
   readonly #startup: JobStartup | undefined;
   #shutdown: JobShutdown | undefined;
+  #review: WaitReview | undefined;
   #advisesOnFailure: boolean;
 
   constructor(
@@ -54,11 +56,18 @@ export class JobWorkers implements Part {
     this.#hooks.disable();
   }
 
+  /** The work that other parts now wait for without a limit may itself await a job. */
+  finish(): void {
+    this.#review = new WaitReview(this.#workers, this.demand, this.settings, this.logger);
+  }
+
   async stop(): Promise<void> {
     const { jobs, local } = this.settings;
     this.#startup?.end();
     if (jobs?.drainBeforeHooks === false) return;
-    const shutdown = new JobShutdown(this.#workers, this.demand, local.broker.shutdownGraceMs, this.logger);
+    const served = jobs?.drainAwaitedJobs === false ? new JobDemand() : this.demand;
+    const review = this.#review as WaitReview;
+    const shutdown = new JobShutdown(this.#workers, served, review, local.broker.shutdownGraceMs, this.logger);
     this.#shutdown = shutdown;
     // A loop on the counts may wait only for the active jobs. It would never end if we started more.
     this.demand.watchPolls((queue, id) => this.#isInHook && (id !== undefined || !shutdown.hasEarlierJob(queue)));
@@ -77,6 +86,7 @@ export class JobWorkers implements Part {
   }
 
   async close(): Promise<void> {
+    this.#review?.end();
     this.#shutdown?.end();
     this.#shutdown = undefined;
     this.#hooks.disable();

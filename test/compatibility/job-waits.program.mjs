@@ -1,0 +1,180 @@
+// Applications that are in `waitUntilFinished` when they shut down. They must run unchanged on every later version.
+// It runs the named programs side by side, and prints what each has seen.
+import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { BullModule, getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
+import { Module } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { FlowProducer, QueueEvents, Worker } from 'bullmq';
+
+const { root, names, activeOnly } = JSON.parse(process.env.SETTINGS);
+const { MMMQ_CONNECTION, MmmqModule } = await import(`${root}/index.js`);
+const { mmmqConnection } = await import(`${root}/bullmq/index.js`);
+
+const LONG_MS = 60_000;
+const HOUR_MS = 3_600_000;
+/** Long enough for a worker that is wrongly running to take a job. */
+const MOMENT_MS = 200;
+/** Without a grace period, a wait that looks stuck is rejected after one second. */
+const SLOW_MS = 2_500;
+/** The same takes five seconds if its worker may only be late. */
+const RATE_WINDOW_MS = 6_000;
+const NO_GRACE = { events: { shutdownGraceMs: 0 } };
+const HOOKS_FIRST = { ...NO_GRACE, jobs: { drainBeforeHooks: false } };
+const NO_WORK = { ...NO_GRACE, work: false };
+
+async function until(condition) {
+  while (!(await condition())) await sleep(10);
+}
+
+/** An application with a processor for `mail`, and none for `pdf`. */
+class Shop {
+  store = `./${randomUUID()}`;
+  started = 0;
+  isClosing = false;
+  /** What closes after the application. */
+  opened = [];
+
+  /** @param send each job first waits for the shutdown to begin */
+  async start(options, { send, ...hooks } = {}) {
+    const process = async () => {
+      this.started += 1;
+      await until(() => this.isClosing).then(() => sleep(MOMENT_MS));
+      await send?.();
+    };
+    class Mailer extends WorkerHost {
+      process = process;
+    }
+    Processor('mail')(Mailer);
+    const events = { shutdownGraceMs: LONG_MS };
+    class AppModule {}
+    Module({
+      imports: [
+        MmmqModule.forRoot({ store: this.store, jobs: true, events, ...options }),
+        BullModule.registerQueue({ name: 'mail' }, { name: 'pdf' }),
+      ],
+      providers: [Mailer, { provide: 'hooks', useValue: hooks }],
+    })(AppModule);
+    this.app = await NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
+    [this.mail, this.pdf] = ['mail', 'pdf'].map((name) => this.app.get(getQueueToken(name)).setMaxListeners(0));
+    this.events = { mail: this.open(QueueEvents, 'mail'), pdf: this.open(QueueEvents, 'pdf') };
+  }
+
+  open(Class, ...args) {
+    const opened = new Class(...args, { connection: this.app.get(MMMQ_CONNECTION), lastEventId: '0' });
+    this.opened.push(opened);
+    return opened;
+  }
+
+  /** A worker of another application. */
+  async otherWorker(options) {
+    const worker = new Worker('pdf', async () => 'pdf', {
+      connection: mmmqConnection({ dir: this.store }),
+      ...options,
+    });
+    this.opened.push(worker);
+    await until(async () => (await this.pdf.getWorkersCount()) === 1);
+    return worker;
+  }
+
+  /** Returns when the first is active. */
+  async addMails(length) {
+    const jobs = await this.mail.addBulk(Array.from({ length }, () => ({ name: 'job', data: {} })));
+    await until(() => this.started > 0);
+    return jobs;
+  }
+
+  wait = (job) => job.waitUntilFinished(this.events[job.queueName]);
+
+  /** Shuts down while a hook awaits the job that `add` returns. */
+  async outcomeOf(options, add) {
+    let [job, outcome] = [];
+    const onModuleDestroy = async () => {
+      outcome = await this.wait(await (typeof job === 'function' ? job() : job)).then(
+        () => 'finished',
+        ({ message }) => (message.includes('shutting down') ? 'rejected' : message),
+      );
+    };
+    await this.start(options, { onModuleDestroy });
+    job = await add();
+    await this.close();
+    return outcome;
+  }
+
+  async close() {
+    this.isClosing = true;
+    await this.app.close();
+    await Promise.all(this.opened.map((each) => each.close()));
+  }
+}
+
+/** Each adds a job that cannot run. */
+const IMPOSSIBLE = {
+  'has no worker': (shop) => shop.pdf.add('job', {}),
+  async 'is due in an hour'(shop) {
+    await shop.otherWorker();
+    return shop.pdf.add('job', {}, { delay: HOUR_MS });
+  },
+  async 'is in a paused queue'(shop) {
+    await Promise.all([shop.otherWorker(), shop.pdf.pause()]);
+    return shop.pdf.add('job', {});
+  },
+  async 'has a paused worker'(shop) {
+    await (await shop.otherWorker()).pause();
+    return shop.pdf.add('job', {});
+  },
+  async 'has a child without a worker'(shop) {
+    await shop.otherWorker();
+    const flow = { name: 'job', queueName: 'pdf', children: [{ name: 'job', queueName: 'scan' }] };
+    return (await shop.open(FlowProducer).add(flow)).job;
+  },
+};
+
+const PROGRAMS = {
+  async 'nothing awaits the waits for 400 jobs'(shop) {
+    let [isPoolOpen, metClosedPool] = [true, 0];
+    const send = () => isPoolOpen || (metClosedPool += 1);
+    await shop.start(activeOnly, { send, onModuleDestroy: () => ((isPoolOpen = false), sleep(MOMENT_MS)) });
+    for (const job of await shop.addMails(400)) void shop.wait(job).then(() => 'notified');
+    await shop.close();
+    return { started: shop.started, metClosedPool };
+  },
+
+  async 'nothing awaits the wait for a job that is due in an hour'(shop) {
+    await shop.start();
+    await shop.addMails(5);
+    void shop.wait(await shop.mail.add('job', {}, { delay: HOUR_MS }));
+    await shop.close();
+    return shop.started;
+  },
+
+  async 'a hook awaits waits that have begun earlier'(shop) {
+    await shop.start({}, { onModuleDestroy: () => Promise.all(notified) });
+    const notified = (await shop.addMails(3)).map(async (job) => void (await shop.wait(job)));
+    await shop.close();
+    return shop.started;
+  },
+
+  async 'a wait without a catch is open during a slow hook'(shop) {
+    await shop.start(HOOKS_FIRST, { onModuleDestroy: () => sleep(SLOW_MS) });
+    void shop.wait(await shop.pdf.add('job', {})).then(() => 'notified');
+    await shop.close();
+    return 'closed';
+  },
+
+  'with drainBeforeHooks: false, a hook awaits a job that is due soon': (shop) =>
+    shop.outcomeOf(HOOKS_FIRST, () => () => shop.mail.add('job', {}, { delay: SLOW_MS })),
+
+  'with work: false, a hook awaits a job under a rate limit': (shop) =>
+    shop.outcomeOf(NO_WORK, async () => {
+      await shop.otherWorker({ limiter: { max: 1, duration: RATE_WINDOW_MS } });
+      return () => shop.pdf.add('job', {}).then(() => shop.pdf.add('job', {}));
+    }),
+};
+for (const [which, add] of Object.entries(IMPOSSIBLE))
+  for (const [mode, options] of Object.entries({ 'work: false': NO_WORK, 'drainBeforeHooks: false': HOOKS_FIRST }))
+    PROGRAMS[`with ${mode}, a hook awaits a job that ${which}`] = (shop) => shop.outcomeOf(options, () => add(shop));
+
+await Promise.all(
+  names.map(async (name) => console.log(`${name}: ${JSON.stringify(await PROGRAMS[name](new Shop()).catch(String))}`)),
+);
