@@ -11,7 +11,7 @@ import { type Client, openSetup, TABLES } from './clients.js';
 export type Calls = Record<'emit' | 'emitAsync' | 'add' | 'produce', (id: string) => unknown>;
 
 /** The results of {@link codeOf} on which an application retries. */
-export const CONFLICT = /^(P2034|(Driver\w+ )?(40001|40P01))$/;
+export const CONFLICT = /^(P2034|((DriverAdapter|DrizzleQuery)Error )?(40001|40P01))$/;
 const HANG_MS = 120_000;
 /** Marks the connections of the library. */
 const APPLICATION_NAME = 'shop';
@@ -106,9 +106,8 @@ export async function openShop(setupName: string) {
 export function codeOf(error): string {
   const code = error.code ?? error.original?.code ?? error.sqlState;
   if (code !== undefined) return String(code);
-  return error.cause === undefined
-    ? `${error.name}`
-    : `${error.name} ${error.cause.originalCode ?? codeOf(error.cause)}`;
+  const name = error.name === 'Error' ? error.constructor.name : error.name;
+  return error.cause === undefined ? name : `${name} ${error.cause.originalCode ?? codeOf(error.cause)}`;
 }
 
 /** Whether it is how the library reports a conflict. Prisma does not translate that of a COMMIT. */
