@@ -156,6 +156,27 @@ describe('a task of a dispatcher that the holder of the role lacks', () => {
     expect(cluster.consumer.offsets).toEqual([0, 1, 2, 0, 1, 2]);
   });
 
+  it('is sent once if the role moves while its holder delegates the task', async () => {
+    const [web, worker] = await withLetters();
+    const { control } = web.engine;
+    const put = control.put.bind(control);
+    const held: (() => void)[] = [];
+    control.put = async (key, ...rest) => {
+      if (key.startsWith('job-node/')) await new Promise<void>((resolve) => held.push(resolve));
+      return put(key, ...rest);
+    };
+    const holder = async () => (await worker.engine.nodes()).find(({ roles }) => roles.includes('jobs'))?.id;
+    const replay = run(web, 'replays', { topic: 'order.a' });
+    await until(() => held.length === 1);
+    web.engine.revokeRole('jobs');
+    await web.get('overview');
+    const holderMeanwhile = await holder();
+    held[0]?.();
+    expect(holderMeanwhile).not.toBe(worker.engine.id);
+    expect(await replay).toMatchObject({ state: 'done', delivered: 3 });
+    expect([await holder(), cluster.consumer.offsets]).toEqual([worker.engine.id, [0, 1, 2, 0, 1, 2]]);
+  });
+
   it('is waited for by a pause, although the worker has no claim and no role', async () => {
     const [web, worker] = await withLetters();
     const other = await cluster.start(web.engine.peer());

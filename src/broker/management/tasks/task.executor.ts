@@ -25,13 +25,14 @@ export interface TaskExecutorDependencies {
 /** Runs this node's share of the tasks: those of the role `jobs`, and those that its holder has delegated here. */
 export class TaskExecutor {
   private readonly role: Role;
-  private readonly placing = new Loop(() => this.place(), {
+  private readonly placing = new Loop(() => (this.lastPlacement = this.place()), {
     clock: unreferencedClock,
     onFailure: (error, previous) => {
       if (previous === undefined) this.deps.logger.warn(`cannot hand a task to another node (${errorMessage(error)})`);
       return PLACE_EVERY_MS;
     },
   });
+  private lastPlacement: Promise<unknown> = Promise.resolve();
   private isStarted = false;
   private leader: TaskLeader | undefined;
   private delegate: TaskLeader | undefined;
@@ -76,9 +77,21 @@ export class TaskExecutor {
   private lead(leadership: Leadership): void {
     if (this.placing.signal.aborted) return;
     void this.leader?.stop();
-    this.leader = this.leaderOf(leadership, (dispatcher) => this.deps.placement.isForLeader(dispatcher));
+    this.leader = this.leaderOf(this.releasedAfterPlacement(leadership), (dispatcher) =>
+      this.deps.placement.isForLeader(dispatcher),
+    );
     this.leader.start();
     this.placing.wake();
+  }
+
+  /** The next holder of the role must see a delegation in progress. Otherwise it sends beside the delegate. */
+  private releasedAfterPlacement(leadership: Leadership): Leadership {
+    const release = (): void => leadership.release();
+    return {
+      revoked: leadership.revoked,
+      isHeld: () => leadership.isHeld(),
+      release: () => void this.lastPlacement.then(release, release),
+    };
   }
 
   private async place(): Promise<number> {
