@@ -4,8 +4,17 @@ const MAX_CAUSES = 8;
 /** The error and its causes, from the outermost. */
 export function causesOf(error: unknown): object[] {
   const causes: object[] = [];
-  for (let each = error; isObject(each) && causes.length < MAX_CAUSES; each = (each as Error).cause) causes.push(each);
+  for (let each = error; isObject(each) && causes.length < MAX_CAUSES; each = causeOf(each)) causes.push(each);
   return causes;
+}
+
+/** An application can reject with any object, such as a proxy that throws for an unknown property. */
+function causeOf(error: object): unknown {
+  try {
+    return (error as Error).cause;
+  } catch {
+    return undefined;
+  }
 }
 
 /** It also recognizes an error of the other build. */

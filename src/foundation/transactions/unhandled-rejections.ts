@@ -35,8 +35,12 @@ export function dropIfUnhandled(error: unknown, onIgnored: Reaction = ignore): v
   if (!isObject(error)) return;
   const ignored = (shared[IGNORED] ??= new WeakMap());
   if (!ignored.has(error)) ignored.set(error, onIgnored);
-  // Each time, because a library that has wrapped the method before us may have restored its original.
-  aroundMethod(process, 'emit', filterEvent);
+  try {
+    // Each time, because a library that has wrapped the method before us may have restored its original.
+    aroundMethod(process, 'emit', filterEvent);
+  } catch {
+    // The application has locked the method. The call must still reject with its own error.
+  }
 }
 
 function filterEvent(emit: () => unknown, [event, reason]: readonly unknown[]): unknown {
