@@ -68,7 +68,7 @@ export function plainCall<Transaction extends StagingTransaction, Result>(
   { errorIn, table }: Pick<Call<Transaction, Result>, 'errorIn' | 'table'> = {},
 ): Promise<Result> {
   return rejecting(() => {
-    if (!mayJoin(current)) return run(undefined);
+    if (!mayJoin(current) || isLeftOver(current)) return run(undefined);
     const position = positionOf(current);
     if (position.transaction !== undefined) checkedTransaction(position.transaction, 'MmmqModule');
     return route({ current, run, errorIn, table }, position);
@@ -114,7 +114,7 @@ export function mayJoin(current: Current<StagingTransaction>): boolean {
 
 /** What a plain call would meet now. `tracked` includes a tracked transaction that has ended. It never throws. */
 export function callerTransaction(current: Current<StagingTransaction>): 'tracked' | 'untracked' | 'none' {
-  const { scope, transaction } = hasOptedOut() ? {} : positionOrNone(current);
+  const { scope, transaction } = hasOptedOut() || isLeftOver(current) ? {} : positionOrNone(current);
   if (scope !== undefined) return 'tracked';
   return seemsOpen(transaction) ? 'untracked' : 'none';
 }
@@ -141,6 +141,25 @@ export function openTransaction<Transaction extends StagingTransaction>(
 export function reportAwaitedJob(): void {
   const source = scopeContext()?.scope?.source;
   if (source?.kind === 'inbox') source.calls.onAwaitedJob();
+}
+
+/**
+ * The events of a connection keep the application's own context, in which `currentTransaction` may still show the
+ * opener's transaction. They do not join that if it has ended, or if the opener has left it. It never throws.
+ */
+function isLeftOver(current: Current<StagingTransaction>): boolean {
+  const opener = scopeContext()?.opener;
+  if (opener === undefined || current === undefined) return false;
+  if (!opener.hasOptedOut && opener.scope?.innermostUncommitted?.isOpen === true) return false;
+  const identity = (): unknown => {
+    const transaction = current();
+    return transaction && identityOf(transaction);
+  };
+  try {
+    return identity() === opener.context.runInAsyncScope(identity);
+  } catch {
+    return false;
+  }
 }
 
 function seemsOpen(transaction: unknown): boolean {

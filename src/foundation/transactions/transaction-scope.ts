@@ -41,6 +41,15 @@ export interface ScopeContext {
   readonly isSchema?: boolean;
   /** Set until the transaction opens. If a tracked client opens it, that passes its handle and adds no second scope. */
   shareHandle?: ((handle: StagingTransaction) => void) | undefined;
+  /** Set for the events of a connection, which have no scope. */
+  readonly opener?: ConnectionOpener;
+}
+
+/** The code that has made the pool open a connection. */
+export interface ConnectionOpener {
+  readonly context: AsyncResource;
+  readonly scope: TransactionScope | undefined;
+  readonly hasOptedOut: boolean;
 }
 
 /** The writes that have succeeded in a scope. */

@@ -36,6 +36,8 @@ const RELEASED_ON_TYPEORM: Results = {
     [],
     ['committed'],
   ],
+  'listens on a connection that withoutTransaction has opened, and rolls back': ['declined', [], ['job']],
+  'listens on a connection that a released savepoint has opened': ['resolved', [], ['job']],
 };
 
 const ROLLBACK = 'methods that nobody awaits meet a rollback';

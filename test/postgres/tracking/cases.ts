@@ -209,7 +209,31 @@ export const RELEASED_ON_TYPEORM: Cases = {
     };
     return Promise.all([slowCommit('committed', 'NULL'), slowCommit('failed', 'RAISE division_by_zero')]);
   },
+
+  'listens on a connection that withoutTransaction has opened, and rolls back': (given) =>
+    declined(given.transaction, async () => {
+      const notify = await withoutTransaction(() => listenOnNewConnection(given));
+      await notify();
+    }),
+
+  async 'listens on a connection that a released savepoint has opened'(given) {
+    const notify = await given.transaction((manager) => given.savepoint(manager, () => listenOnNewConnection(given)));
+    return (notify as () => Promise<string>)();
+  },
 };
+
+/** @returns a function that sends a notification, for which the listener adds a job */
+async function listenOnNewConnection({ native, add, shop }: Case): Promise<() => Promise<string>> {
+  const pool = native.driver.master;
+  for (const idle of await Promise.all(range(pool.idleCount).map(() => pool.connect()))) idle.release(true);
+  const queryRunner = native.createQueryRunner();
+  const connection = await queryRunner.connect();
+  const added = new Promise((resolve) => connection.once('notification', () => resolve(add('job'))));
+  const outcome = outcomeOf(added);
+  await queryRunner.query('LISTEN orders');
+  useUp({ queryRunner });
+  return () => shop.database.query('NOTIFY orders').then(() => outcome.finally(() => queryRunner.release()));
+}
 
 export const CORRECTED: Cases = {
   'orders that end with a caught add': orders(({ add }, id) => add(id).catch(() => undefined)),

@@ -1,10 +1,11 @@
+import { AsyncResource } from 'node:async_hooks';
 import { monotonicMs } from '../../common/async/index.js';
 import { wrongHandle } from '../no-transaction.js';
 import { watchSingleConnection } from '../single-connection.js';
 import { trackCallbacks, trackResults } from '../tracked-client.js';
 import { inScopeContext, scopeContext } from '../transaction-scope.js';
 import type { OutboxTransaction } from '../transaction.port.js';
-import { withoutOptOut } from '../without-transaction.js';
+import { hasOptedOut, withoutOptOut } from '../without-transaction.js';
 import { aroundMethod } from '../wrap-method.js';
 import { failing, fieldOf, PLAIN_QUERY } from './handles.js';
 import { hasMethod, hasMethodOf } from './recognition.js';
@@ -129,5 +130,8 @@ function openConnectionsOutside(dataSource: object): void {
 }
 
 function outsideTransactions(work: () => unknown): unknown {
-  return withoutOptOut(() => (scopeContext() === undefined ? work() : inScopeContext(undefined, work)));
+  const scope = scopeContext()?.scope;
+  if (scope === undefined && !hasOptedOut()) return work();
+  const opener = { context: new AsyncResource('mmmq.connection'), scope, hasOptedOut: hasOptedOut() };
+  return withoutOptOut(() => inScopeContext({ scope: undefined, opener }, work));
 }
