@@ -3,10 +3,12 @@ import { NestFactory } from '@nestjs/core';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { Client } from 'pg';
 import { DuplicateEventError, DuplicateKind } from '../../src/integrations/outbox/append/index.js';
-import { pgTransaction } from '../../src/foundation/transactions/index.js';
+import { pgTransaction, withTransaction } from '../../src/foundation/transactions/index.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { Library, LIBRARIES } from './support/libraries/index.js';
 import { draftOf, shopEvent, ShopDatabase } from './support/shop.js';
+
+const INSERT_ORDER = "INSERT INTO public.shop_order VALUES (gen_random_uuid(), 'tea')";
 
 let server: PostgresServer;
 let shop: ShopDatabase;
@@ -155,6 +157,34 @@ describe('an append', () => {
     );
     expect(error).toBeInstanceOf(DuplicateEventError);
     expect(error).toMatchObject({ kind: DuplicateKind.SAME_ID });
+  });
+
+  it.each([
+    ['resolves if it has written nothing', 'SELECT 1', 'SELECT 1', 'it succeeded'],
+    ['rejects if it has written before', INSERT_ORDER, 'SELECT 1', expect.any(DuplicateEventError)],
+    ['rejects if it writes beside the append', 'SELECT 1', INSERT_ORDER, expect.any(DuplicateEventError)],
+  ])('leaves a caught duplicate to withTransaction, which %s', async (name, before, beside, outcome) => {
+    const eventId = name.replaceAll(' ', '-');
+    const draft = draftOf(shopEvent({ eventId, aggregate: { type: 'order', id: eventId, sequence: 1 } }));
+    const client = new Client({ connectionString: shop.url });
+    const transaction = pgTransaction(client);
+    await client.connect();
+    try {
+      // The first append also meets a write that follows its first statement.
+      await client.query('BEGIN');
+      await withTransaction(transaction, () =>
+        Promise.all([shop.outbox.append(transaction, draft), client.query(beside)]),
+      );
+      await client.query(`COMMIT; BEGIN; ${before}`);
+      let caught: unknown;
+      const repeating = withTransaction(transaction, async () => {
+        [caught] = await Promise.all([failure(shop.outbox.append(transaction, draft)), client.query(beside)]);
+      });
+      expect(await failure(repeating)).toEqual(outcome);
+      expect(caught).toBeInstanceOf(DuplicateEventError);
+    } finally {
+      await client.end();
+    }
   });
 
   it('points to the preceding error in a failed transaction', async () => {

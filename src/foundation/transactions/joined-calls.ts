@@ -277,7 +277,7 @@ async function inCommitHook<Transaction extends StagingTransaction, Result>(
   const hasEnded = (): boolean => transaction.isOpen?.() === false;
   if (hasEnded()) {
     // The library takes the rollback of an aborted transaction for a commit. Its own rollback has hooks of its own.
-    const isFalseCommit = ownFailure.mayHaveAborted && !scope.isRollingBack;
+    const isFalseCommit = ownFailure.mayHaveLostWrites && !scope.isRollingBack;
     return isFalseCommit ? rejectAsRolledBack(scope) : route(call, positionAround(scope, call.current));
   }
   const joined = runIn(call, scope, transaction);
@@ -288,7 +288,7 @@ async function inCommitHook<Transaction extends StagingTransaction, Result>(
     return joined;
   }
   // It has aborted nothing, and can be stored after the commit.
-  if (!isHook && serverErrorOf(error).sqlState === SqlState.READ_ONLY_TRANSACTION && !ownFailure.mayHaveAborted)
+  if (!isHook && serverErrorOf(error).sqlState === SqlState.READ_ONLY_TRANSACTION && !ownFailure.mayHaveLostWrites)
     return afterEnd(call, scope, undefined);
   // If the transaction has ended during the call, the hook does not await it. The library may show that end only after
   // further hooks, so a call that is in none of them tries once more.

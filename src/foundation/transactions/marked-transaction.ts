@@ -12,17 +12,28 @@ const MARK_ROWS = 3;
 /** Not all adapters return values, so the number of rows also tells the transaction's mode. */
 const SERIALIZABLE_MARK_ROWS = 4;
 const READ_ONLY_MARK_ROWS = 5;
-const KNOWN_MARK_ROWS: readonly unknown[] = [MARK_ROWS, SERIALIZABLE_MARK_ROWS, READ_ONLY_MARK_ROWS];
+/** The transaction has written nothing. Only a call that expects a duplicate asks for that. */
+const UNWRITTEN_MARK_ROWS = 6;
+const KNOWN_MARK_ROWS: readonly unknown[] = [
+  MARK_ROWS,
+  SERIALIZABLE_MARK_ROWS,
+  READ_ONLY_MARK_ROWS,
+  UNWRITTEN_MARK_ROWS,
+];
+const UNIQUE_VIOLATION = '23505';
+const IS_UNWRITTEN = 'pg_catalog.txid_current_if_assigned() IS NULL';
 /** Built-in names are qualified, because the application's search path may shadow them. */
 const callAt = (first: number, more = ''): string =>
   `(SELECT $${first}::pg_catalog.text AS setting, $${first + 1}::pg_catalog.text AS id${more}) AS this_call`;
 const MARKS = "COALESCE(pg_catalog.current_setting(setting, true), '')";
-const SET_MARK = `SELECT 1 AS n FROM ${callAt(1)},
+const markText = (moreModes: string): string => `SELECT 1 AS n FROM ${callAt(1)},
   pg_catalog.set_config(setting, pg_catalog.concat(${MARKS}, id), true),
   pg_catalog.generate_series(1, CASE
-    WHEN pg_catalog.current_setting('transaction_read_only') = 'on' THEN ${READ_ONLY_MARK_ROWS}
+    WHEN pg_catalog.current_setting('transaction_read_only') = 'on' THEN ${READ_ONLY_MARK_ROWS}${moreModes}
     WHEN pg_catalog.current_setting('transaction_isolation') = 'serializable' THEN ${SERIALIZABLE_MARK_ROWS}
     ELSE ${MARK_ROWS} END)`;
+const SET_MARK = markText('');
+const SET_MARK_FOR_DUPLICATE = markText(` WHEN ${IS_UNWRITTEN} THEN ${UNWRITTEN_MARK_ROWS}`);
 const HAS_MARK = `pg_catalog.strpos(${MARKS}, id) > 0`;
 const replaceMark = (text: string): string =>
   `pg_catalog.set_config(setting, pg_catalog.replace(${MARKS}, id, ${text}), true) IS NOT NULL`;
@@ -54,6 +65,8 @@ interface Write {
   readonly mark: Mark;
   /** The id that it leaves in place of the mark. */
   readonly nextId: string | undefined;
+  /** Set if it runs only as the transaction's first write. */
+  readonly isFirst: boolean;
 }
 
 /**
@@ -86,13 +99,18 @@ export class MarkedTransaction {
   /** Whether the adapter hides the number of the mark's rows. */
   #isModeHidden = false;
 
-  constructor(transaction: OutboxTransaction, earlier?: Promise<unknown>) {
+  /**
+   * @param expectsDuplicate whether an application may catch a unique violation and go on. If the transaction has
+   * written nothing else, its abort loses nothing, so it does not reject. {@link isSerializable} is unknown then.
+   */
+  constructor(transaction: OutboxTransaction, earlier?: Promise<unknown>, expectsDuplicate = false) {
     this.earlier = earlier;
     const id = randomUUID();
     this.#transaction = transaction;
     // A session never forgets a setting's name, so calls share sixteen. That keeps each list of marks short.
     this.#mark = [`${SETTING_PREFIX}${id[0]}`, id];
-    this.#marking = this.#setMark();
+    const asksForWrites = expectsDuplicate && this.#scope?.watchesStatements === true;
+    this.#marking = this.#setMark(asksForWrites ? SET_MARK_FOR_DUPLICATE : SET_MARK);
     // The call may fail before it writes.
     this.#marking.catch(() => undefined);
   }
@@ -133,7 +151,8 @@ export class MarkedTransaction {
     // The transaction may have written before it became read-only. A failed statement would then undo that.
     if (markRows === READ_ONLY_MARK_ROWS && this.#scope?.watchesStatements === true)
       throw Object.assign(new Error('the transaction is read-only'), { code: SqlState.READ_ONLY_TRANSACTION });
-    const write: Write = { statementOf, values, mark: this.#mark, nextId: this.#nextId };
+    const isFirst = markRows === UNWRITTEN_MARK_ROWS;
+    const write: Write = { statementOf, values, mark: this.#mark, nextId: this.#nextId, isFirst };
     // A late write may run in an unrelated transaction, which an error would abort. So it fails on the server only if
     // the adapter hides the number of rows.
     this.#isModeHidden = !KNOWN_MARK_ROWS.includes(markRows);
@@ -148,12 +167,12 @@ export class MarkedTransaction {
     return this.write(statementOf, [JSON.stringify(rows)], server);
   }
 
-  async #setMark(): Promise<unknown> {
+  async #setMark(text: string): Promise<unknown> {
     const depthOf = (): number => this.#transaction.nestingDepth?.() ?? 0;
     const depth = depthOf();
     try {
       // It cannot wait for a tick of its own, because a rollback could then come first.
-      const answer = this.#query(sendOwn, SET_MARK, this.#mark);
+      const answer = this.#query(sendOwn, text, this.#mark);
       const result = await unlessHeld(answer, MARK_ROWS, this.#transaction, this.#scope);
       this.#isOvertaken = depthOf() > depth || this.#isBesideHooks;
       return result;
@@ -164,6 +183,8 @@ export class MarkedTransaction {
 
   async #writeOn(write: Write, server: KnownServer | undefined, expected: string | undefined): Promise<void> {
     if ((await this.#send(write, 'false', expected)) !== 0) return;
+    // Another statement may have written since the mark.
+    if (write.isFirst) return this.#writeOn({ ...write, isFirst: false }, server, expected);
     if (server === undefined) throw new Error(CALL_OUTLIVED);
     await this.#assertMarked(write.mark);
     // The server is not the expected one, but the node's own may have restarted too.
@@ -177,7 +198,7 @@ export class MarkedTransaction {
    * @returns the number of rows
    */
   async #send(write: Write, otherwise: string, server?: string): Promise<number | undefined> {
-    const { statementOf, values, mark, nextId } = write;
+    const { statementOf, values, mark, nextId, isFirst } = write;
     const all = [...values, ...mark];
     if (server !== undefined) all.push(server);
     // Some adapters need the parameters in the order of the text.
@@ -187,10 +208,10 @@ export class MarkedTransaction {
     const nextColumn = nextId === undefined ? '' : `, $${all.length}::pg_catalog.text AS next_id`;
     const endMark = this.#isOvertaken ? replaceMark(RECEIPT) : REMOVE_MARK;
     const useMark = nextId === undefined ? endMark : replaceMark('next_id');
-    const isMarked = `(SELECT CASE WHEN ${HAS_MARK} ${isOnServer}
+    const isMarked = `(SELECT CASE WHEN ${HAS_MARK} ${isOnServer}${isFirst ? ` AND ${IS_UNWRITTEN}` : ''}
       THEN ${this.#keepsMark ? 'true' : useMark}
       ELSE ${otherwise} END FROM ${callAt(values.length + 1, serverColumn + nextColumn)})`;
-    return rowCountOf(await this.#query(sendOwnAlone, statementOf(isMarked), all));
+    return rowCountOf(await this.#query(sendOwnAlone, statementOf(isMarked), all, isFirst));
   }
 
   #noteWrite({ mark: [, id], nextId }: Write): void {
@@ -213,21 +234,25 @@ export class MarkedTransaction {
   }
 
   /** @param send is used only in a tracked transaction, which waits for the call */
-  #query(send: typeof sendOwn, text: string, values: readonly AppendValue[]): Promise<unknown> {
+  #query(send: typeof sendOwn, text: string, values: readonly AppendValue[], isFirst = false): Promise<unknown> {
     const transaction = this.#transaction;
     if (!this.#hasContext) return transaction.query(text, values);
     const answer = (this.#scope?.isOpen === true ? send : sendOwn)(transaction, text, values);
-    return Promise.resolve(answer).catch((error: unknown) => this.#onFailure(error, text !== SET_MARK));
+    const followsSuccess = text !== SET_MARK && text !== SET_MARK_FOR_DUPLICATE;
+    return Promise.resolve(answer).catch((error: unknown) => this.#onFailure(error, followsSuccess, isFirst));
   }
 
-  #onFailure(error: unknown, followsSuccess: boolean): never {
+  #onFailure(error: unknown, followsSuccess: boolean, isFirst: boolean): never {
     const phase = this.#scope?.phase;
     // The statement has followed the COMMIT. The pool may then close the connection, which is not the call's failure.
     if ((phase === 'committing' || phase === 'committed') && this.#transaction.isOpen?.() === false)
       throw new Error(CALL_OUTLIVED, { cause: error });
+    const { sqlState } = serverErrorOf(error);
     // If the adapter hides the mode, this is the only sign that the transaction has nothing to lose.
-    const isReadOnly = this.#isModeHidden && serverErrorOf(error).sqlState === SqlState.READ_ONLY_TRANSACTION;
-    if (!isReadOnly) this.#scope?.noteFailedStatement({ error, transaction: this.#transaction, followsSuccess });
+    const isReadOnly = this.#isModeHidden && sqlState === SqlState.READ_ONLY_TRANSACTION;
+    const isHarmless = isFirst && sqlState === UNIQUE_VIOLATION;
+    if (!isReadOnly)
+      this.#scope?.noteFailedStatement({ error, transaction: this.#transaction, followsSuccess, isHarmless });
     throw error;
   }
 }

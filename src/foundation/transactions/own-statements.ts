@@ -36,6 +36,8 @@ export interface FailedStatement {
   readonly transaction: OutboxTransaction;
   /** Whether the call's earlier statement has succeeded. So the query hooks do not simply forbid our statements. */
   readonly followsSuccess: boolean;
+  /** Whether it was a duplicate in a transaction that had written nothing. */
+  readonly isHarmless: boolean;
 }
 
 interface Failure extends FailedStatement {
@@ -60,6 +62,11 @@ export class OwnFailure {
     return this.#last !== undefined && this.#last.isRecovered !== true;
   }
 
+  /** Whether the rollback of that abort may differ from the commit that the application expects. */
+  get mayHaveLostWrites(): boolean {
+    return this.mayHaveAborted && this.#last?.isHarmless !== true;
+  }
+
   /** The library's error. */
   get error(): unknown {
     return this.#last?.error;
@@ -73,13 +80,13 @@ export class OwnFailure {
       return;
     }
     // After a timeout of the client, for example, the statement may still fail on the server.
-    if (sqlState === undefined && (this.mayHaveAborted || missingTransaction(error) !== undefined)) return;
+    if (sqlState === undefined && (this.mayHaveLostWrites || missingTransaction(error) !== undefined)) return;
     this.#last = { ...statement };
   }
 
   /** For a scope inside this one's, which may have been in the same transaction. */
   adopt(inner: OwnFailure): void {
-    if (inner.mayHaveAborted && !this.mayHaveAborted) this.#last = { ...(inner.#last as Failure) };
+    if (inner.mayHaveAborted && !this.mayHaveLostWrites) this.#last = { ...(inner.#last as Failure) };
   }
 
   /** @returns whether the call has failed because its transaction has failed or ended */

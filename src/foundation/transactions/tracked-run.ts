@@ -49,7 +49,7 @@ export async function runTracked(
     const result = await inScopeContext(hooks, () => open(run));
     // A hook's statement has failed when COMMIT was on its way. So that has rolled back, whatever the library reports.
     const { ownFailure } = scope.connection;
-    if (parent === undefined && scope.phase === 'committing' && ownFailure.mayHaveAborted) throw ownFailure.error;
+    if (parent === undefined && scope.phase === 'committing' && ownFailure.mayHaveLostWrites) throw ownFailure.error;
     hasSucceeded = true;
     if (outer !== undefined) outer.hasInnerCommit = true;
     // The calls that wait for the outcome must not overtake these.

@@ -341,7 +341,7 @@ export class TransactionScope {
 
   #checkIfIdle(): void {
     if (this.#calls.size > 0 || this.#failure !== undefined || !this.isOpen) return;
-    if (this.#connection.ownFailure.mayHaveAborted) this.require(this.#assertNotAborted());
+    if (this.#connection.ownFailure.mayHaveLostWrites) this.require(this.#assertNotAborted());
     else if (this.#hasCallsToInsert) this.require(this.#insertHeld());
     else this.#checkWrites();
   }
@@ -351,7 +351,7 @@ export class TransactionScope {
       if (this.#phase !== 'committing') return;
       await Promise.all(this.#calls);
       if (this.#failure !== undefined) throw this.#failure.error;
-      await this.#assertNotAborted();
+      if (this.#connection.ownFailure.mayHaveLostWrites) await this.#assertNotAborted();
       while (this.#hasCallsToInsert) await this.#insertHeld();
       for (const writes of this.#writesBesideHooks.splice(0)) {
         if (!(await writes.isAnyUndone(transaction))) continue;

@@ -112,7 +112,8 @@ export class Outbox {
         if (!isTransaction(transaction))
           throw wrongHandle('append', transaction, 'the result of an adapter such as pgTransaction');
         const values = appendValues(tracing?.traced(event) ?? event, settings);
-        await new MarkedTransaction(transaction).write((isMarked) => `${this.text} WHERE ${isMarked}`, values);
+        const marked = new MarkedTransaction(transaction, undefined, true);
+        await marked.write((isMarked) => `${this.text} WHERE ${isMarked}`, values);
       } catch (error) {
         throw await toAppendError(event, error, settings.schema, committedHash);
       }
