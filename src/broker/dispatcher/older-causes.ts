@@ -1,5 +1,4 @@
 import type { ConsumerReply, FailureCause } from '../../foundation/core/index.js';
-import { causeOfCode } from './consumer-client/index.js';
 import type { ProblemCause } from './problem-cause.js';
 
 /*
@@ -7,18 +6,29 @@ import type { ProblemCause } from './problem-cause.js';
  * application's own client. Only this file searches such text, so its patterns never follow a new wording.
  */
 
-const STARTS: readonly (readonly [string, FailureCause])[] = [
-  ['broker is stopping', { kind: 'stopping' }],
-  ['the application is shutting down', { kind: 'stopping' }],
-  ['the host is not in mmmq.admin.allowed-hosts', { kind: 'blocked' }],
-  ['nothing was sent: ', { kind: 'blocked' }],
-  ['cannot store the event for the handler: ', { kind: 'not-stored' }],
-  ['the listener was abandoned after ', { kind: 'abandoned' }],
-  ['TLS ', { kind: 'unreachable' }],
+const KINDS: Readonly<Record<FailureCause['kind'], true>> = {
+  stopping: true,
+  blocked: true,
+  'not-stored': true,
+  unreachable: true,
+  dropped: true,
+  timeout: true,
+  abandoned: true,
+  other: true,
+};
+const PATTERNS: readonly (readonly [RegExp, FailureCause])[] = [
+  [/^broker is stopping$/, { kind: 'stopping' }],
+  [/^the host is not in mmmq\.admin\.allowed-hosts$|^nothing was sent: |HOST_NOT_ALLOWED/, { kind: 'blocked' }],
+  [/^the listener was abandoned after /, { kind: 'abandoned' }],
+  [
+    /\((?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|PROXY_STATUS_\d+)\)$|^TLS /,
+    { kind: 'unreachable' },
+  ],
 ];
 
-export function causeOfReply(reply: Extract<ConsumerReply, { kind: 'failure' }>): FailureCause {
-  return reply.cause ?? causeInReason(reply.reason);
+/** An application's own client may use the field `cause` for something else, such as the error that it has caught. */
+export function causeOfReply({ cause, reason }: Extract<ConsumerReply, { kind: 'failure' }>): FailureCause {
+  return cause && Object.hasOwn(KINDS, cause.kind) ? cause : causeInReason(reason);
 }
 
 /** For the text of a retry note, or of another node's report. */
@@ -26,6 +36,7 @@ export function causeInProblem(problem: string): ProblemCause {
   // This problem quotes the listener's reason, which must not be read as another cause.
   if (/^attempt [^:]+: deferred\b/.test(problem)) return 'deferred';
   const reason = /(?:no valid response from \S+|the listener did not finish) \((.*)\)/.exec(problem)?.[1];
+  if (reason === 'the application is shutting down') return 'stopping';
   if (reason !== undefined) return causeInReason(reason).kind;
   return problem.includes('NACK') || problem.includes('the listener failed') ? 'nack' : 'internal';
 }
@@ -33,6 +44,5 @@ export function causeInProblem(problem: string): ProblemCause {
 function causeInReason(reason: string): FailureCause {
   const timeoutMs = /^(?:no response within|timed out after) (\d+) ms/.exec(reason)?.[1];
   if (timeoutMs !== undefined) return { kind: 'timeout', timeoutMs: Number(timeoutMs) };
-  const [, cause] = STARTS.find(([start]) => reason.startsWith(start)) ?? [];
-  return cause ?? causeOfCode(/\((\w+)\)$/.exec(reason)?.[1] ?? '');
+  return PATTERNS.find(([pattern]) => pattern.test(reason))?.[1] ?? { kind: 'other' };
 }

@@ -133,6 +133,22 @@ describe('verdictOf', () => {
   });
 
   it.each([
+    ['broker is stopping', 'stopping'],
+    ['broker is stopping its consumers', 'other'],
+    ['the application is shutting down', 'other'],
+    ['cannot store the event for the handler: EIO', 'other'],
+    ['Error: HOST_NOT_ALLOWED for billing', 'blocked'],
+    ['TLS connection failed (CERT_HAS_EXPIRED)', 'unreachable'],
+    ['rejected (UNABLE_TO_PARSE)', 'other'],
+  ])('reads the reason "%s" of such a client as 0.7.0 did', (reason, kind) => {
+    expect(verdictOf({ kind: 'failure', reason }).cause).toEqual({ kind });
+  });
+
+  it.each([new Error('refused'), 'refused', { kind: 'circuit' }])("ignores that client's own cause %p", (cause) => {
+    expect(verdictOf({ kind: 'failure', reason: 'down (ECONNREFUSED)', cause }).cause).toEqual({ kind: 'unreachable' });
+  });
+
+  it.each([
     ['0', 0],
     ['1', 1000],
     ['007', 7000],

@@ -79,7 +79,7 @@ const TLS_CODE = /^(EPROTO$|ERR_SSL_|ERR_TLS_|UNABLE_TO_|HOSTNAME_MISMATCH$)|CER
 const NO_CONNECTION_CODE = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|PROXY_STATUS_\d+)$/;
 const DROPPED_CODE = /^(ECONNRESET|EPIPE|UND_ERR_SOCKET|HPE_INVALID_EOF_STATE|UND_ERR_RES_CONTENT_LENGTH_MISMATCH)$/;
 
-export function causeOfCode(code: string): FailureCause {
+function causeOfCode(code: string): FailureCause {
   if (code === HOST_NOT_ALLOWED) return { kind: 'blocked' };
   if (NO_CONNECTION_CODE.test(code) || TLS_CODE.test(code)) return { kind: 'unreachable' };
   return DROPPED_CODE.test(code) ? { kind: 'dropped' } : OTHER;
