@@ -107,7 +107,7 @@ export function DurableEventsHandler<EventClass extends PayloadClass>(
     const rule = `must be a class or an array of classes; ${CIRCULAR_IMPORT}`;
     throw new InvalidValueError(`the events of ${decorator}`, '', rule);
   }
-  if (isObject(options) && 'from' in options)
+  if (isObject(options) && Object.hasOwn(options, 'from'))
     throw new OptionRules(decorator).invalid(
       'from',
       undefined,

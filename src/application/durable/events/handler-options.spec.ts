@@ -453,6 +453,11 @@ describe('invalid options', () => {
     expect(() => handler('left', options)).toThrow(problem);
   });
 
+  it('an inherited member named from is no option', () => {
+    const options = Object.assign(Object.create({ from: () => undefined }), { name: 'a' });
+    expect(() => DurableEventsHandler(Order, options)).not.toThrow();
+  });
+
   it('from fails for a symbol and for cqrs', () => {
     expect(() => handler(Symbol('left'), { from: 'shop' })).toThrow('needs a string as the event');
     expect(() => DurableEventsHandler(Order, { name: 'a', from: 'shop' } as never)).toThrow('only to @DurableOnEvent');
