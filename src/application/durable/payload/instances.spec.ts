@@ -146,6 +146,21 @@ describe('a Reference of MikroORM', () => {
     expect(send(new Placed(), build([Placed, Handle])).json).toBe('[{"userId":6}]');
   });
 
+  it("leaves an id to the getter of its class, even if the instance has one too, as with MobX's computed", () => {
+    class Draft {
+      revision = 1;
+
+      get id(): string {
+        return `draft-${this.revision}`;
+      }
+    }
+    const draft = Object.defineProperty(new Draft(), 'id', { get: () => 'draft-1' });
+    const { arrived, warnings } = send(draft, build([Draft]));
+    arrived.revision = 2;
+
+    expect([arrived.id, warnings]).toEqual(['draft-2', []]);
+  });
+
   it.each([() => JSON.parse(''), () => Promise.resolve(6)])('loses only an id that is unusable (%#)', (get) => {
     class Lazy {}
     const { json, warnings } = send(Object.defineProperty(new Lazy(), 'id', { get }), build([Lazy]));

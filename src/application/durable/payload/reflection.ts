@@ -61,13 +61,17 @@ export function hasToJson(value: unknown): value is { toJSON(key: string): unkno
   return typeof (value as { toJSON?: unknown } | null | undefined)?.toJSON === 'function';
 }
 
-/** The instance's own getters that are not enumerable. A name such as `__helper` marks a library's internals. */
+/**
+ * The instance's own getters that are not enumerable, and that its class lacks. A name such as `__helper` marks a
+ * library's internals.
+ */
 export function hiddenGettersOf(instance: object): string[] {
   return Object.getOwnPropertyNames(instance).filter(
     (key) =>
       !Object.prototype.propertyIsEnumerable.call(instance, key) &&
       !key.startsWith('__') &&
-      Object.getOwnPropertyDescriptor(instance, key)?.get !== undefined,
+      Object.getOwnPropertyDescriptor(instance, key)?.get !== undefined &&
+      !prototypesOf(instance).some((each) => Object.getOwnPropertyDescriptor(each, key)?.get !== undefined),
   );
 }
 
