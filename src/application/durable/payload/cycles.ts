@@ -13,17 +13,21 @@ const MAX_ROUTES = 100;
  * The routes to a cycle on which the conversions of a class have had no end, by its prototype. They are remembered,
  * because a stack overflow takes tens of milliseconds.
  */
-const endlessRoutes = new WeakMap<object, Set<string>>();
+type Routes = WeakMap<object, Set<string>>;
+const routesOfProcess: Routes = new WeakMap();
 
 /** Finds the circular references of one emit. It reads no value until a conversion of its class has failed on one. */
 export class Cycles {
   private readonly leadsToCycle = new Map<object, boolean>();
   /** The fields that lead to a cycle, such as `Order.items`. */
   private readonly steps = new Set<string>();
+  /** Those of `toJSON` itself. With other values it may succeed, and must then hide what it leaves out. */
+  private readonly routesOfEmit: Routes = new WeakMap();
 
   /** @param kind tells the conversions of one value apart */
   convert<Result>(kind: string, value: object, conversion: () => Result): Result | typeof ENDLESS {
     const prototype = (Object.getPrototypeOf(value) ?? value) as object;
+    const endlessRoutes = kind === 'toJSON' ? this.routesOfEmit : routesOfProcess;
     const routes = endlessRoutes.get(prototype);
     if (routes?.has(this.routeOf(kind, value)) === true) return ENDLESS;
     try {

@@ -385,15 +385,30 @@ describe('an entity with a circular reference', () => {
     expect(warnings[0]).toContain('does not convert or hide any field');
   });
 
-  it.each([true, false])('overflows the stack only in its first emit (listed: %s)', (isListed) => {
+  it('overflows the stack only in its first emit if its class is listed', () => {
     const { Entity, Item, Order } = entities((entity) => instanceToPlain(entity));
-    const classes = build(isListed ? [Order, Item] : []);
+    const classes = build([Order, Item]);
     const first = send(new Order(), classes);
     Entity.conversions = 0;
 
-    expect([send(new Order(), classes).json, first.arrived instanceof Order]).toEqual([first.json, isListed]);
-    // Only the stand-ins of the order and its items.
-    expect(Entity.conversions).toBe(isListed ? 0 : 3);
+    expect([send(new Order(), classes).json, first.arrived instanceof Order]).toEqual([first.json, true]);
+    expect(Entity.conversions).toBe(0);
+  });
+
+  it('overflows the stack once for each class in an emit', () => {
+    const { Entity, Order } = entities((entity) => instanceToPlain(entity));
+    send(new Order());
+
+    // The order and the first item, and the stand-ins of all three.
+    expect(Entity.conversions).toBe(5);
+  });
+
+  it('keeps what toJSON hides, although the toJSON of an earlier event has failed', () => {
+    const { Order } = entities((entity) => (entity.note === 'short' ? { id: entity.id } : instanceToPlain(entity)));
+    const classes = build();
+    send(new Order(), classes);
+
+    expect(send(Object.assign(new Order(), { note: 'short' }), classes).arrived).toEqual({ id: 7 });
   });
 
   it('leaves a known class that holds it with its JSON', () => {
