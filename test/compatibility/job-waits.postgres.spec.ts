@@ -25,13 +25,19 @@ const RESULTS = {
     'with drainBeforeHooks: false, a hook awaits a job that is due soon': 'finished',
     'another worker recovers that job': 'finished',
     'with work: false, a hook awaits a job under a rate limit': 'finished',
+    'with drainBeforeHooks: false, a hook awaits a job whose worker restarts': 'finished',
+    'with work: false, a hook awaits a job whose queue is paused for a while': 'finished',
+    'an active job awaits a job whose worker restarts': 'finished',
   },
 };
 const ONLY_TODAY = {
   ...rejectedWith('work: false', [FLOW]),
   ...rejectedWith('drainBeforeHooks: false', [...IMPOSSIBLE, FLOW]),
 };
-/** A wait that nothing awaits looks like one that a hook will await. A job's wait looks like a request's. */
+/**
+ * A wait that nothing awaits looks like one that a hook will await. A job's wait looks like a request's. A job that
+ * never runs looks like one whose worker comes back.
+ */
 const ACTIVE_ONLY = { jobs: { drainAwaitedJobs: false } };
 
 const newDirectory = temporaryDirectories();

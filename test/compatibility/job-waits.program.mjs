@@ -25,6 +25,10 @@ const NO_GRACE = { events: { shutdownGraceMs: 0 } };
 const HOOKS_FIRST = { ...NO_GRACE, jobs: { drainBeforeHooks: false } };
 const NO_WORK = { ...NO_GRACE, work: false };
 
+/** Adds the option that rejects a wait for a job that cannot run, if the version has it. */
+const rejecting = (options) =>
+  activeOnly.jobs ? { ...options, jobs: { ...options.jobs, ...activeOnly.jobs } } : options;
+
 async function until(condition) {
   while (!(await condition())) await sleep(10);
 }
@@ -34,11 +38,12 @@ class Shop {
   store = `./${randomUUID()}`;
   started = 0;
   isClosing = false;
+  isClosed = false;
   /** What closes after the application. */
   opened = [];
 
   /** @param send each job first waits for the shutdown to begin */
-  async start(options, { send, ...hooks } = {}) {
+  async start(options, { send, processor = {}, ...hooks } = {}) {
     const process = async () => {
       this.started += 1;
       await until(() => this.isClosing).then(() => sleep(MOMENT_MS));
@@ -47,7 +52,7 @@ class Shop {
     class Mailer extends WorkerHost {
       process = process;
     }
-    Processor('mail')(Mailer);
+    Processor('mail', processor)(Mailer);
     const events = { shutdownGraceMs: LONG_MS };
     class AppModule {}
     Module({
@@ -77,6 +82,12 @@ class Shop {
     this.opened.push(worker);
     await until(async () => (await this.pdf.getWorkersCount()) === 1);
     return worker;
+  }
+
+  /** That worker comes back after a wait for its job has begun to look stuck. */
+  restartWorker() {
+    const start = () => new Worker('pdf', async () => 'pdf', { connection: mmmqConnection({ dir: this.store }) });
+    setTimeout(() => this.isClosed || this.opened.push(start()), 2 * SLOW_MS);
   }
 
   /** Adds a job that a worker of another application takes, and never renews or ends. */
@@ -118,6 +129,7 @@ class Shop {
   async close() {
     this.isClosing = true;
     await this.app.close();
+    this.isClosed = true;
     await Promise.all(this.opened.map((each) => each.close()));
   }
 }
@@ -170,23 +182,23 @@ const PROGRAMS = {
   },
 
   async 'a wait without a catch is open during a slow hook'(shop) {
-    await shop.start(HOOKS_FIRST, { onModuleDestroy: () => sleep(SLOW_MS) });
+    await shop.start(rejecting(HOOKS_FIRST), { onModuleDestroy: () => sleep(SLOW_MS) });
     void shop.wait(await shop.pdf.add('job', {})).then(() => 'notified');
     await shop.close();
     return 'closed';
   },
 
   'with drainBeforeHooks: false, a hook awaits a job that is due soon': (shop) =>
-    shop.outcomeOf(HOOKS_FIRST, () => () => shop.mail.add('job', {}, { delay: SLOW_MS })),
+    shop.outcomeOf(rejecting(HOOKS_FIRST), () => () => shop.mail.add('job', {}, { delay: SLOW_MS })),
 
   'a hook awaits the job of a dead worker': (shop) =>
-    shop.outcomeOf(NO_GRACE, async () => {
+    shop.outcomeOf(rejecting(NO_GRACE), async () => {
       await shop.open(Worker, 'pdf', async () => 'pdf').pause();
       return shop.abandonedJob();
     }),
 
   'another worker recovers that job': (shop) =>
-    shop.outcomeOf(NO_GRACE, async () => {
+    shop.outcomeOf(rejecting(NO_GRACE), async () => {
       const job = await shop.abandonedJob();
       const worker = await shop.otherWorker({ autorun: false });
       return () => (setTimeout(() => worker.run(), STALL_CHECK_MS), job);
@@ -203,14 +215,37 @@ const PROGRAMS = {
   },
 
   'with work: false, a hook awaits a job under a rate limit': (shop) =>
-    shop.outcomeOf(NO_WORK, async () => {
+    shop.outcomeOf(rejecting(NO_WORK), async () => {
       await shop.otherWorker({ limiter: { max: 1, duration: RATE_WINDOW_MS } });
       return () => shop.pdf.add('job', {}).then(() => shop.pdf.add('job', {}));
     }),
+
+  'with drainBeforeHooks: false, a hook awaits a job whose worker restarts': (shop) =>
+    shop.outcomeOf(HOOKS_FIRST, () => () => (shop.restartWorker(), shop.pdf.add('job', {}))),
+
+  'with work: false, a hook awaits a job whose queue is paused for a while': (shop) =>
+    shop.outcomeOf(NO_WORK, async () => {
+      await Promise.all([shop.otherWorker(), shop.pdf.pause()]);
+      return () => (setTimeout(() => shop.isClosed || shop.pdf.resume(), SLOW_MS), shop.pdf.add('job', {}));
+    }),
+
+  async 'an active job awaits a job whose worker restarts'(shop) {
+    let outcome = 'rejected';
+    async function send() {
+      shop.restartWorker();
+      await shop.wait(await shop.pdf.add('job', {}));
+      outcome = 'finished';
+    }
+    await shop.start(NO_GRACE, { send, processor: { shutdownTimeoutMs: LONG_MS } });
+    await shop.addMails(1);
+    await shop.close();
+    return outcome;
+  },
 };
 for (const [which, add] of Object.entries(IMPOSSIBLE))
   for (const [mode, options] of Object.entries({ 'work: false': NO_WORK, 'drainBeforeHooks: false': HOOKS_FIRST }))
-    PROGRAMS[`with ${mode}, a hook awaits a job that ${which}`] = (shop) => shop.outcomeOf(options, () => add(shop));
+    PROGRAMS[`with ${mode}, a hook awaits a job that ${which}`] = (shop) =>
+      shop.outcomeOf(rejecting(options), () => add(shop));
 
 await Promise.all(
   names.map(async (name) => console.log(`${name}: ${JSON.stringify(await PROGRAMS[name](new Shop()).catch(String))}`)),

@@ -179,6 +179,19 @@ it('a shutdown that starts jobs for a wait names the option against that once', 
   expect(warningsOf('jobs.drainAwaitedJobs: false')).toHaveLength(1);
 });
 
+it('a wait that holds a shutdown names the option against that, and can still end', async () => {
+  const onModuleDestroy = async () => {
+    await queue().pause();
+    const result = resultOf(await queue().add('mail', {}));
+    await until(() => warningsOf('set jobs.drainAwaitedJobs: false').length === 1);
+    await queue().resume();
+    await result;
+  };
+  await start([processor('mail')], { onModuleDestroy }, { ...NO_GRACE, jobs: { drainBeforeHooks: false } });
+  await close();
+  expect(started).toEqual(['mail']);
+});
+
 it('hooks can await jobs under fake timers', async () => {
   const awaitJob = async () => resultOf(await queue().add('mail', {}));
   const hooks = { onApplicationBootstrap: awaitJob, onModuleDestroy: awaitJob };

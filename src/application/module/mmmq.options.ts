@@ -143,8 +143,8 @@ export interface JobsOptions {
    */
   readonly drainBeforeHooks?: boolean | undefined;
   /**
-   * Resumes a stopped processor during a shutdown while the process waits for a job of its queue. With false, only the
-   * active jobs end, and no others start. It has no effect with `drainBeforeHooks: false`. Default true.
+   * Resumes a stopped processor during a shutdown while the process waits for a job of its queue. With false, it stays
+   * stopped, and a wait for a job that cannot run is rejected, even with `drainBeforeHooks: false`. Default true.
    */
   readonly drainAwaitedJobs?: boolean | undefined;
 }

@@ -17,12 +17,20 @@ const IN_DOUBT_MS = 5_000;
 /** A job that is due later than this cannot run in a shutdown, which may take one grace period for each stage. */
 const HORIZON = { minMs: 30_000, gracePeriods: 3 };
 
-/** Rejects the waits that cannot end, from its creation on. Nest waits for requests and hooks that may be in one. */
+interface Stuck {
+  /** The least time before the review acts. */
+  readonly minMs: number;
+  /** False if it only warns. */
+  readonly rejects: boolean;
+}
+
+/** Finds the waits that cannot end, from its creation on. Nest waits for requests and hooks that may be in one. */
 export class WaitReview {
   readonly #graceMs: number;
   readonly #first: Promise<void>;
-  #stuck = new Map<Wait, { readonly sinceMs: number; readonly reviews: number }>();
+  #stuck = new Map<Wait, { readonly sinceMs: number; readonly reviews: number; readonly rejects: boolean }>();
   #hasRejected = false;
+  #hasWarned = false;
   #isDrained = false;
   #isOver = false;
 
@@ -70,17 +78,19 @@ export class WaitReview {
     const nowMs = monotonicMs();
     const earlier = this.#stuck;
     this.#stuck = new Map();
-    for (const [wait, minMs] of stuck) {
-      const { sinceMs = nowMs, reviews = 0 } = earlier.get(wait) ?? {};
-      this.#stuck.set(wait, { sinceMs, reviews: reviews + 1 });
-      if (nowMs - sinceMs >= Math.max(this.#graceMs, minMs) && reviews + 1 >= MIN_PATIENCE.reviews) this.#reject(wait);
+    for (const [wait, { minMs, rejects }] of stuck) {
+      const last = earlier.get(wait);
+      const { sinceMs, reviews } = last?.rejects === rejects ? last : { sinceMs: nowMs, reviews: 0 };
+      this.#stuck.set(wait, { sinceMs, reviews: reviews + 1, rejects });
+      if (nowMs - sinceMs < Math.max(this.#graceMs, minMs) || reviews + 1 < MIN_PATIENCE.reviews) continue;
+      if (rejects) this.#reject(wait);
+      else this.#warn(wait);
     }
   }
 
-  /** @returns for each stuck wait, the least time before its rejection */
-  async #stuckOf(waits: readonly Wait[]): Promise<Map<Wait, number>> {
+  async #stuckOf(waits: readonly Wait[]): Promise<Map<Wait, Stuck>> {
     const workers = [...this.open];
-    const stuck = new Map<Wait, number>();
+    const stuck = new Map<Wait, Stuck>();
     const horizonMs = Math.max(HORIZON.minMs, HORIZON.gracePeriods * this.#graceMs);
     const outlooks = new JobOutlooks(workers, horizonMs);
     // By default, a worker checks for stalled jobs every 30 seconds, which is within the horizon.
@@ -94,11 +104,23 @@ export class WaitReview {
       waits.map(async (wait) => {
         const outlook = await outlooks.of(wait);
         wait.isBlocked = outlook === 'blocked' || outlook === 'over';
-        if (outlook !== 'runs') stuck.set(wait, leastMs[outlook]);
+        // A worker may come back, and a queue may be resumed. Only the application knows whether to wait for that.
+        const rejects = outlook === 'over' || this.settings.jobs?.drainAwaitedJobs === false;
+        if (outlook !== 'runs') stuck.set(wait, { minMs: leastMs[outlook], rejects });
       }),
     );
-    if (this.#isDrained) for (const wait of await stuckWaits(waits, workers)) stuck.set(wait, MIN_PATIENCE.ms);
+    if (this.#isDrained)
+      for (const wait of await stuckWaits(waits, workers)) stuck.set(wait, { minMs: MIN_PATIENCE.ms, rejects: true });
     return stuck;
+  }
+
+  #warn(wait: Wait): void {
+    if (this.#hasWarned || !this.demand.waits.has(wait)) return;
+    this.#hasWarned = true;
+    this.logger.warn(
+      `waitUntilFinished of job ${wait.queue}:${wait.id} may hold up the shutdown, because no worker can run that ` +
+        'job now; to reject such a wait, give it a ttl or set jobs.drainAwaitedJobs: false',
+    );
   }
 
   #reject(wait: Wait): void {
