@@ -6,7 +6,7 @@ import type { DurableHandler } from '../durable-handler.js';
 import type { HandlerHost } from '../handler-host.js';
 import { type EventName, EventNames, emittersOf } from './event-names.js';
 import type { OnEventDeclaration } from './event.decorators.js';
-import { wrapMethod } from './wrap-method.js';
+import { observeMethod } from './wrap-method.js';
 
 /** Limits the memory and the work of an application that generates the names of its events. */
 const MAX_NAMES = 1000;
@@ -53,9 +53,8 @@ export class MissedEvents {
     this.isWrapped = true;
     for (const emitter of emittersOf(this.host.modules))
       for (const method of ['emit', 'emitAsync'])
-        wrapMethod(emitter, method, (proceed, event) => {
+        observeMethod(emitter, method, (event) => {
           if (!this.checked.has(event as string)) this.check(event);
-          return proceed();
         });
   }
 
