@@ -31,6 +31,7 @@ const RESULTS = {
   },
 };
 const ONLY_TODAY = {
+  'with drainAwaitedJobs: false, a hook does not wait for a later worker': 'rejected',
   ...rejectedWith('work: false', [FLOW]),
   ...rejectedWith('drainBeforeHooks: false', [...IMPOSSIBLE, FLOW]),
 };

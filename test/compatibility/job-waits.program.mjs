@@ -25,7 +25,7 @@ const NO_GRACE = { events: { shutdownGraceMs: 0 } };
 const HOOKS_FIRST = { ...NO_GRACE, jobs: { drainBeforeHooks: false } };
 const NO_WORK = { ...NO_GRACE, work: false };
 
-/** Adds the option that rejects a wait for a job that cannot run, if the version has it. */
+/** Adds the option that rejects a stuck wait without a minute's delay, if the version has it. */
 const rejecting = (options) =>
   activeOnly.jobs ? { ...options, jobs: { ...options.jobs, ...activeOnly.jobs } } : options;
 
@@ -85,9 +85,9 @@ class Shop {
   }
 
   /** That worker comes back after a wait for its job has begun to look stuck. */
-  restartWorker() {
+  restartWorker(afterMs = 3 * SLOW_MS) {
     const start = () => new Worker('pdf', async () => 'pdf', { connection: mmmqConnection({ dir: this.store }) });
-    setTimeout(() => this.isClosed || this.opened.push(start()), 2 * SLOW_MS);
+    setTimeout(() => this.isClosed || this.opened.push(start()), afterMs);
   }
 
   /** Adds a job that a worker of another application takes, and never renews or ends. */
@@ -192,7 +192,7 @@ const PROGRAMS = {
     shop.outcomeOf(rejecting(HOOKS_FIRST), () => () => shop.mail.add('job', {}, { delay: SLOW_MS })),
 
   'a hook awaits the job of a dead worker': (shop) =>
-    shop.outcomeOf(rejecting(NO_GRACE), async () => {
+    shop.outcomeOf(NO_GRACE, async () => {
       await shop.open(Worker, 'pdf', async () => 'pdf').pause();
       return shop.abandonedJob();
     }),
@@ -229,6 +229,9 @@ const PROGRAMS = {
       return () => (setTimeout(() => shop.isClosed || shop.pdf.resume(), SLOW_MS), shop.pdf.add('job', {}));
     }),
 
+  'with drainAwaitedJobs: false, a hook does not wait for a later worker': (shop) =>
+    shop.outcomeOf(rejecting(HOOKS_FIRST), () => () => (shop.restartWorker(LONG_MS / 2), shop.pdf.add('job', {}))),
+
   async 'an active job awaits a job whose worker restarts'(shop) {
     let outcome = 'rejected';
     async function send() {
@@ -244,8 +247,7 @@ const PROGRAMS = {
 };
 for (const [which, add] of Object.entries(IMPOSSIBLE))
   for (const [mode, options] of Object.entries({ 'work: false': NO_WORK, 'drainBeforeHooks: false': HOOKS_FIRST }))
-    PROGRAMS[`with ${mode}, a hook awaits a job that ${which}`] = (shop) =>
-      shop.outcomeOf(rejecting(options), () => add(shop));
+    PROGRAMS[`with ${mode}, a hook awaits a job that ${which}`] = (shop) => shop.outcomeOf(options, () => add(shop));
 
 await Promise.all(
   names.map(async (name) => console.log(`${name}: ${JSON.stringify(await PROGRAMS[name](new Shop()).catch(String))}`)),

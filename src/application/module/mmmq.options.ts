@@ -144,7 +144,7 @@ export interface JobsOptions {
   readonly drainBeforeHooks?: boolean | undefined;
   /**
    * Resumes a stopped processor during a shutdown while the process waits for a job of its queue. With false, it stays
-   * stopped, and a wait for a job that cannot run is rejected, even with `drainBeforeHooks: false`. Default true.
+   * stopped, and a wait for a job that cannot run is rejected after a grace period, not a minute. Default true.
    */
   readonly drainAwaitedJobs?: boolean | undefined;
 }

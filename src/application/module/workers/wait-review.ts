@@ -16,17 +16,20 @@ const MIN_PATIENCE = { ms: 1_000, reviews: 3 };
 const IN_DOUBT_MS = 5_000;
 /** A job that is due later than this cannot run in a shutdown, which may take one grace period for each stage. */
 const HORIZON = { minMs: 30_000, gracePeriods: 3 };
+/** A worker may come back, and a queue may be resumed. By default, a wait gets this many horizons for that. */
+const RECOVERY_HORIZONS = 2;
 
 interface Stuck {
   /** The least time before the review acts. */
   readonly minMs: number;
-  /** False if it only warns. */
+  /** False if it only warns then, and rejects the wait after {@link RECOVERY_HORIZONS}. */
   readonly rejects: boolean;
 }
 
-/** Finds the waits that cannot end, from its creation on. Nest waits for requests and hooks that may be in one. */
+/** Rejects the waits that cannot end, from its creation on. Nest waits for requests and hooks that may be in one. */
 export class WaitReview {
   readonly #graceMs: number;
+  readonly #horizonMs: number;
   readonly #first: Promise<void>;
   #stuck = new Map<Wait, { readonly sinceMs: number; readonly reviews: number; readonly rejects: boolean }>();
   #hasRejected = false;
@@ -42,6 +45,7 @@ export class WaitReview {
     private readonly logger: SafeLogger,
   ) {
     this.#graceMs = settings.local.broker.shutdownGraceMs;
+    this.#horizonMs = Math.max(HORIZON.minMs, HORIZON.gracePeriods * this.#graceMs);
     this.#first = this.#review();
     void this.#repeat();
   }
@@ -83,7 +87,7 @@ export class WaitReview {
       const { sinceMs, reviews } = last?.rejects === rejects ? last : { sinceMs: nowMs, reviews: 0 };
       this.#stuck.set(wait, { sinceMs, reviews: reviews + 1, rejects });
       if (nowMs - sinceMs < Math.max(this.#graceMs, minMs) || reviews + 1 < MIN_PATIENCE.reviews) continue;
-      if (rejects) this.#reject(wait);
+      if (rejects || nowMs - sinceMs >= RECOVERY_HORIZONS * this.#horizonMs) this.#reject(wait);
       else this.#warn(wait);
     }
   }
@@ -91,20 +95,18 @@ export class WaitReview {
   async #stuckOf(waits: readonly Wait[]): Promise<Map<Wait, Stuck>> {
     const workers = [...this.open];
     const stuck = new Map<Wait, Stuck>();
-    const horizonMs = Math.max(HORIZON.minMs, HORIZON.gracePeriods * this.#graceMs);
-    const outlooks = new JobOutlooks(workers, horizonMs);
+    const outlooks = new JobOutlooks(workers, this.#horizonMs);
     // By default, a worker checks for stalled jobs every 30 seconds, which is within the horizon.
     const leastMs = {
       blocked: MIN_PATIENCE.ms,
       idle: IN_DOUBT_MS,
       over: IN_DOUBT_MS,
-      stalled: horizonMs + IN_DOUBT_MS,
+      stalled: this.#horizonMs + IN_DOUBT_MS,
     };
     await Promise.all(
       waits.map(async (wait) => {
         const outlook = await outlooks.of(wait);
         wait.isBlocked = outlook === 'blocked' || outlook === 'over';
-        // A worker may come back, and a queue may be resumed. Only the application knows whether to wait for that.
         const rejects = outlook === 'over' || this.settings.jobs?.drainAwaitedJobs === false;
         if (outlook !== 'runs') stuck.set(wait, { minMs: leastMs[outlook], rejects });
       }),
@@ -118,8 +120,9 @@ export class WaitReview {
     if (this.#hasWarned || !this.demand.waits.has(wait)) return;
     this.#hasWarned = true;
     this.logger.warn(
-      `waitUntilFinished of job ${wait.queue}:${wait.id} may hold up the shutdown, because no worker can run that ` +
-        'job now; to reject such a wait, give it a ttl or set jobs.drainAwaitedJobs: false',
+      `waitUntilFinished of job ${wait.queue}:${wait.id} may hold up the shutdown for ` +
+        `${Math.round((RECOVERY_HORIZONS * this.#horizonMs) / 1000)} s, because no worker can run that job now; ` +
+        'to reject such a wait sooner, give it a ttl or set jobs.drainAwaitedJobs: false',
     );
   }
 
