@@ -1,4 +1,4 @@
-// Compiles `jobTimeoutMs` functions under `strict`, and prints the errors of each check as JSON.
+// Compiles `jobTimeoutMs` functions and an own client's reply under `strict`, and prints each check's errors as JSON.
 import { join } from 'node:path';
 import ts from 'typescript';
 
@@ -39,12 +39,16 @@ const FUNCTIONS = {
 const sourceOf = (root, functions) => `
   import type { Job, JobsOptions, WorkerOptions } from 'bullmq';
   import type { WorkerSupervision } from '${root}/jobs/bullmq/added-options.js';
+  import type { ConsumerReply } from '${root}/foundation/core/consumer-client.port.js';
 
   declare class OwnJob extends Job { limitMs: number }
   declare function limitOf(job: Job): number;
   declare function limitOfOptions(options: JobsOptions): number;
   declare function use(options: Partial<WorkerOptions>): void;
   declare const shared: WorkerSupervision<Job>;
+
+  const ownReply = { kind: 'failure' as const, reason: 'down', cause: new Error('refused') };
+  export const reply: ConsumerReply = ownReply;
 
   ${functions.replace(/^ +([^/ ].*),$/gm, 'use({ jobTimeoutMs: $1 });')}
   export const call = ({ jobTimeoutMs }: WorkerOptions, job: Job) =>

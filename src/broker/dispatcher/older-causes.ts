@@ -6,16 +6,6 @@ import type { ProblemCause } from './problem-cause.js';
  * application's own client. Only this file searches such text, so its patterns never follow a new wording.
  */
 
-const KINDS: Readonly<Record<FailureCause['kind'], true>> = {
-  stopping: true,
-  blocked: true,
-  'not-stored': true,
-  unreachable: true,
-  dropped: true,
-  timeout: true,
-  abandoned: true,
-  other: true,
-};
 const PATTERNS: readonly (readonly [RegExp, FailureCause])[] = [
   [/^broker is stopping$/, { kind: 'stopping' }],
   [/^the host is not in mmmq\.admin\.allowed-hosts$|^nothing was sent: |HOST_NOT_ALLOWED/, { kind: 'blocked' }],
@@ -26,9 +16,8 @@ const PATTERNS: readonly (readonly [RegExp, FailureCause])[] = [
   ],
 ];
 
-/** An application's own client may use the field `cause` for something else, such as the error that it has caught. */
-export function causeOfReply({ cause, reason }: Extract<ConsumerReply, { kind: 'failure' }>): FailureCause {
-  return cause && Object.hasOwn(KINDS, cause.kind) ? cause : causeInReason(reason);
+export function causeOfReply(reply: Extract<ConsumerReply, { kind: 'failure' }>): FailureCause {
+  return reply.failureCause ?? causeInReason(reply.reason);
 }
 
 /** For the text of a retry note, or of another node's report. */

@@ -120,8 +120,8 @@ describe('verdictOf', () => {
   );
 
   it('takes the cause of a failure, and not the words of its reason', () => {
-    const failure = { reason: 'broker is stopping', cause: { kind: 'other' } } as const;
-    expect(verdictOf({ kind: 'failure', ...failure })).toEqual({ kind: 'improper', ...failure });
+    const [reason, cause] = ['broker is stopping', { kind: 'other' }] as const;
+    expect(verdictOf({ kind: 'failure', reason, failureCause: cause })).toEqual({ kind: 'improper', reason, cause });
   });
 
   it("derives the cause of a failure that an application's own client reports without one", () => {

@@ -49,8 +49,8 @@ export type ConsumerReply =
   | {
       readonly kind: 'failure';
       readonly reason: string;
-      /** mmmq's own clients always set it. */
-      readonly cause?: FailureCause | undefined;
+      /** mmmq's own clients always set it. An application's client may have a field `cause` of its own. */
+      readonly failureCause?: FailureCause | undefined;
       /** What the listener threw after its timeout. Unlike `reason`, it is the consumer's own text. */
       readonly lateError?: string | undefined;
       /** The stack of that error, if the listener is in the broker's process. */

@@ -187,7 +187,7 @@ describe('KafkaConsumerClient', () => {
     stopping.abort();
     expect(await reply).toEqual({
       kind: 'failure',
-      cause: { kind: 'other' },
+      failureCause: { kind: 'other' },
       reason: 'the broker shut down before Kafka acknowledged the message',
     });
     expect(getEventListeners(stopping.signal, 'abort')).toHaveLength(0);
@@ -202,7 +202,7 @@ describe('KafkaConsumerClient', () => {
     const host = Host.of('http://localhost:8081');
     expect(await post(client, '{}', { host })).toEqual({
       kind: 'failure',
-      cause: { kind: 'other' },
+      failureCause: { kind: 'other' },
       reason: 'http://localhost:8081 is not a Kafka destination',
     });
   });

@@ -100,5 +100,5 @@ function replyOf(outcomes: readonly PublicationOutcome[], isBatch: boolean): Con
 }
 
 function failure(reason: string): ConsumerReply {
-  return { kind: 'failure', reason, cause: { kind: 'other' } };
+  return { kind: 'failure', reason, failureCause: { kind: 'other' } };
 }

@@ -23,6 +23,7 @@ const MOVED = [
   'broker/express',
   'foundation/common',
   'foundation/contracts',
+  'foundation/core',
   'integrations/claim-check',
   'integrations/inbox',
   'integrations/outbox',

@@ -185,7 +185,7 @@ async function silentPort(): Promise<{ port: number; stop: () => Promise<void> }
 const failure = (reason: unknown, kind: unknown = expect.any(String)): unknown => ({
   kind: 'failure',
   reason,
-  cause: expect.objectContaining({ kind }),
+  failureCause: expect.objectContaining({ kind }),
 });
 const TIMED_OUT = failure(`no response within ${SHORT_MS} ms`, 'timeout');
 const STOPPING = failure('broker is stopping', 'stopping');

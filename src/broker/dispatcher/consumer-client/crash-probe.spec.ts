@@ -25,7 +25,7 @@ function post(origin: string, detectsCrash: boolean, client = new RoutedConsumer
   return client.post({ ...request, host: Host.of(origin), signal, detectsCrash });
 }
 
-const PLAIN_FAILURE = { kind: 'failure', reason: expect.any(String), cause: { kind: 'dropped' } };
+const PLAIN_FAILURE = { kind: 'failure', reason: expect.any(String), failureCause: { kind: 'dropped' } };
 
 describe('hasCrashed', () => {
   it('is set if the consumer drops a suspect and then refuses connections, but not while it stays down', async () => {
@@ -34,7 +34,7 @@ describe('hasCrashed', () => {
     expect(await post(origin, true)).toEqual({
       kind: 'failure',
       reason: 'connection refused (ECONNREFUSED)',
-      cause: { kind: 'unreachable' },
+      failureCause: { kind: 'unreachable' },
     });
   });
 

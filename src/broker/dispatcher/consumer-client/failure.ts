@@ -6,13 +6,13 @@ export const HOST_NOT_ALLOWED = 'HOST_NOT_ALLOWED';
 /** With the status appended, the error code of a tunnel that the proxy refused. */
 export const PROXY_STATUS = 'PROXY_STATUS_';
 
-export type FailedReply = Extract<ConsumerReply, { kind: 'failure' }> & { readonly cause: FailureCause };
+export type FailedReply = Extract<ConsumerReply, { kind: 'failure' }> & { readonly failureCause: FailureCause };
 
 const TRUNCATED = 'connection closed before the response was complete';
 const OTHER: FailureCause = { kind: 'other' };
 
 function failure(reason: string, cause: FailureCause = OTHER): FailedReply {
-  return { kind: 'failure', reason, cause };
+  return { kind: 'failure', reason, failureCause: cause };
 }
 
 /** Each failure of an attempt, with its cause and its words. `terms.ts` has a listener's words where those differ. */

@@ -57,7 +57,7 @@ export class UndiciConsumerClient implements ConsumerClient {
 
   private async withCrashCheck(request: ConsumerRequest, pending: Promise<ConsumerReply>): Promise<ConsumerReply> {
     const reply = await pending;
-    if (reply.kind === 'answer' || reply.cause?.kind !== 'dropped') return reply;
+    if (reply.kind === 'answer' || reply.failureCause?.kind !== 'dropped') return reply;
     const hasCrashed = await hasStoppedListening(request.host.origin, this.connector, request.signal);
     return hasCrashed ? { ...reply, hasCrashed } : reply;
   }
