@@ -44,6 +44,11 @@ describe('withLazySignal', () => {
   it.each<[string, (context: object) => object]>([
     ['a copy', (context) => ({ ...context })],
     ['a copy of the descriptors', (context) => Object.defineProperties({}, Object.getOwnPropertyDescriptors(context))],
+    [
+      'a copy of the descriptors by name',
+      (context) =>
+        Object.defineProperties({}, Object.fromEntries(Object.entries(Object.getOwnPropertyDescriptors(context)))),
+    ],
     ['a proxy that also wraps the values', deepProxyOf],
     ['an object that inherits', (context) => Object.create(context) as object],
     ['a frozen context', Object.freeze],

@@ -1,8 +1,9 @@
 /**
- * Not a private field, which a proxy of the context or an object that inherits from it could not read. Its value is a
- * function, so that a deep freeze of the context does not reach the call's state.
+ * Not a private field, which a proxy of the context or an object that inherits from it could not read. Not a symbol,
+ * which a copy by property names would lack. Its value is a function, so that a deep freeze of the context does not
+ * reach the call's state.
  */
-const SIGNAL_OF = Symbol('signalOf');
+const SIGNAL_OF = '__signalOf';
 
 const SIGNAL: PropertyDescriptor = {
   enumerable: true,
