@@ -8,13 +8,16 @@ import { findProgram, run } from './support/programs.js';
 
 const TIMEOUT_MS = 300_000;
 
-/** Runs a job, and keeps the directory until it is killed. */
+/** Adds a job, which the worker of any process may run. It keeps the directory until it is killed. */
 const PROGRAM = `
+  import { setTimeout } from 'node:timers/promises';
   import { Queue, Worker } from 'bullmq';
   import { mmmqConnection } from 'mmmq/bullmq';
   const connection = mmmqConnection({ dir: process.argv[2] });
-  new Worker('mail', async () => undefined, { connection }).on('completed', () => console.log('completed'));
-  await new Queue('mail', { connection }).add('welcome', {});
+  new Worker('mail', async () => undefined, { connection });
+  const job = await new Queue('mail', { connection }).add('welcome', {});
+  while (!(await job.isCompleted())) await setTimeout(10);
+  console.log('completed');
 `;
 
 const FILES = {
