@@ -56,7 +56,8 @@ describe.each(['a directory', 'PostgreSQL'])('a transaction on MariaDB, with a s
       await source.transaction(work);
     }
     await untilDelivered(app);
-    expect(seen).toEqual(numbers);
+    // The handlers run concurrently, so their queries end in any order.
+    expect(seen.toSorted((a, b) => a - b)).toEqual(numbers);
     expect(await source.manager.count('Staged')).toBe(0);
   });
 
