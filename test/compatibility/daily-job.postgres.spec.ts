@@ -18,12 +18,13 @@ beforeAll(async () => {
 afterAll(() => server.stop());
 
 /** @returns for each day, the results on a directory and on PostgreSQL */
-async function runDays(root: string, hoursAgo: number[]): Promise<object[][]> {
+async function runDays(root: string, hoursAgo: number[], ofFirstDay: object = {}): Promise<object[][]> {
   const cwd = await newDirectory();
   const stores = [{ dir: './data' }, { postgres: { url: await server.createDatabase(), timeoutMs: 60_000 } }];
   const days = [];
   for (const hours of hoursAgo) {
-    const program = run(PROGRAM, { cwd, env: { SETTINGS: JSON.stringify({ root, stores, agoMs: hours * HOUR_MS }) } });
+    const settings = { root, stores, agoMs: hours * HOUR_MS, ...(days.length === 0 && ofFirstDay) };
+    const program = run(PROGRAM, { cwd, env: { SETTINGS: JSON.stringify(settings) } });
     days.push(JSON.parse((await program.printed(/results: (.*)\n/))[1]));
     expect(await program.ended()).toMatchObject({ code: 0 });
   }
@@ -43,6 +44,16 @@ describe('a short process that adds the same job id after a gap', () => {
     const { root } = await releasedSource('9de22889');
     expect(await runDays(root, [HOURS_AGO.friday, HOURS_AGO.monday])).toMatchObject(onBoth({ kept: 2 }, { kept: 3 }));
   });
+
+  it.each(['release 9de22889', 'today'])(
+    "does not repeat that release's job with its own option, on %s",
+    async (on) => {
+      const { root } = await releasedSource('9de22889');
+      const friday = { root, ownOptions: { removeOnComplete: false } };
+      const days = await runDays(on === 'today' ? resolve('dist') : root, [HOURS_AGO.friday, HOURS_AGO.monday], friday);
+      expect(days).toMatchObject(onBoth(ONCE, { imports: 0 }));
+    },
+  );
 
   it('does both today', async () => {
     const expected = onBoth({ ...ONCE, kept: 2 }, { ...ONCE, kept: 3 }, ONCE);

@@ -1,7 +1,7 @@
 // A short process that adds the same job id on each day. It must run unchanged on every later version.
 import { setTimeout as sleep } from 'node:timers/promises';
 
-const { root, stores, agoMs } = JSON.parse(process.env.SETTINGS);
+const { root, stores, agoMs, ownOptions } = JSON.parse(process.env.SETTINGS);
 // This comes before the imports, because a process that starts on that day sees no jump of the clock.
 const realNow = Date.now;
 Date.now = () => realNow() - agoMs;
@@ -19,7 +19,7 @@ async function runDay(store) {
   }
   // The end of a job removes the expired ones, so the program need not wait for a sweep.
   await run('prepare');
-  await run('import', { jobId: 'import' });
+  await run('import', { jobId: 'import', ...ownOptions });
   await run('import', { jobId: 'import' });
   const kept = await queue.getCompletedCount();
   await worker.close();

@@ -73,14 +73,14 @@ describe.each(['dir', 'url', 'postgres'] as const)('the age of finished jobs, wi
 
 describe.each(['dir', 'url', 'postgres'] as const)('the id of a job that the guard keeps, with %s', (kind) => {
   /** Its producer has no options. The flow `import` has completed, and so has `report`. */
-  async function afterGap(gapMs: number, rule: object = { age: 3_600 }) {
+  async function afterGap(gapMs: number, ofReport: object = {}) {
     const connect = await newStore(kind);
     const [queue, flows] = [keep(new Queue('mail', connect())), keep(new FlowProducer(connect()))];
     const { call } = (queue.getBackend() as unknown as { session: Session }).session;
     const node = (jobId: string) => ({ name: 'job', queueName: 'mail', opts: { jobId } });
     const addFlow = () => flows.add({ ...node('import'), children: [node('part')] });
     await addFlow();
-    await queue.add('job', {}, { jobId: 'report' });
+    await queue.add('job', { text: 'x'.repeat(1_000) }, { jobId: 'report', ...ofReport });
     const worker = keep(new Worker('mail', null, connect()));
     for (let count = 0; count < 3; count += 1) {
       const job = await worker.getNextJob('token');
@@ -89,7 +89,7 @@ describe.each(['dir', 'url', 'postgres'] as const)('the id of a job that the gua
       await call('complete', queue.qualifiedName, finish as never, '1');
     }
     await worker.close();
-    await call('setRetention', queue.qualifiedName, { completed: rule, failed: {} });
+    await call('setRetention', queue.qualifiedName, { completed: { age: 3_600 }, failed: {} });
     const add = async (jobId: string, options = {}) => (await queue.add('job', {}, { jobId, ...options })).getState();
     return { queue, call, add, addFlow };
   }
@@ -113,7 +113,7 @@ describe.each(['dir', 'url', 'postgres'] as const)('the id of a job that the gua
 
   it('stays taken if the sweep would not remove the job, or the clock has jumped', async () => {
     const { queue, call, add } = await afterGap(3 * DAY_MS);
-    const states = [await add('report', { removeOnComplete: false })];
+    const states = [];
     for (const completed of [{ count: 5 }, { age: 4 * 86_400 }]) {
       await call('setRetention', queue.qualifiedName, { completed, failed: {} });
       states.push(await add('report'));
@@ -123,7 +123,12 @@ describe.each(['dir', 'url', 'postgres'] as const)('the id of a job that the gua
     setClockAhead(0);
     await call('setRetention', queue.qualifiedName, { completed: { age: 1, sparedUntil: Date.now() }, failed: {} });
     states.push(await add('report'));
-    expect(states).toEqual(Array(5).fill('completed'));
+    expect(states).toEqual(Array(4).fill('completed'));
+  });
+
+  it("follows the old job's own option, and not the new job's", async () => {
+    const { add } = await afterGap(3 * DAY_MS, { removeOnComplete: false });
+    expect([await add('report'), await add('import', { removeOnComplete: false })]).toEqual(['completed', 'waiting']);
   });
 });
 

@@ -125,6 +125,13 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
     'drainTaskOf(withDelayed, Number.MAX_VALUE)',
   ),
   mutant(
+    'an add after a long gap replaces a job that its own option keeps',
+    'expired-ids',
+    'model/rules/retention',
+    'ofState.filter((job) => free.has(keyOf(job)))',
+    'ofState.filter(() => free.size >= 0)',
+  ),
+  mutant(
     'a paused group starts jobs',
     'one-group',
     'model/state/group-index',

@@ -164,7 +164,9 @@ export {
   type Text,
   textOf,
   textOfSetId,
+  type TextResults,
   Transaction,
+  UnreadError,
   UNWRITTEN,
 } from './state/index.js';
 export { firstStepOf, runSteps, Unfinished } from './stepped-calls.js';

@@ -6,7 +6,9 @@ import {
   isBusy,
   type NewJob,
   type OperationName,
+  type TextResults,
   type Transaction,
+  type UnreadError,
 } from '../model/index.js';
 import type { GroupCommit } from './group-commit.js';
 
@@ -18,6 +20,8 @@ export interface Caller {
   readonly args: readonly unknown[];
   /** Whether later adds must not overtake it. */
   readonly keepsOrder: boolean;
+  /** Set once the call has waited for texts. */
+  textResults?: TextResults;
 }
 
 /**
@@ -32,6 +36,7 @@ export class LargeRemovals {
    * true if a waiting call has `keepsOrder`, so that even a plain add must wait.
    */
   readonly #awaited = new Map<string, boolean>();
+  readonly #reads = new Set<Promise<void>>();
   #running: Promise<void> | undefined;
   #isClosed = false;
 
@@ -72,6 +77,14 @@ export class LargeRemovals {
     this.#resume();
   }
 
+  /** Keeps the queues of a call busy until its texts are read, so that no later call overtakes it. */
+  awaitTexts(tx: Transaction, caller: Caller, { results }: UnreadError): void {
+    this.beginSteps(caller);
+    for (const { name } of tx.queues) this.#awaited.set(name, true);
+    const read = this.#resumeWith(caller, results).finally(() => this.#reads.delete(read));
+    this.#reads.add(read);
+  }
+
   /**
    * Runs the pending removals, or else releases the waiting calls. After a failure, the next call that must wait calls
    * it again.
@@ -91,6 +104,7 @@ export class LargeRemovals {
 
   /** Finishes the pending removals if the disk lets it, because older versions would show their rows. Never rejects. */
   async close(): Promise<void> {
+    while (this.#reads.size > 0) await Promise.all(this.#reads);
     this.#stepping.clear();
     this.#resume();
     await this.finish().catch(() => undefined);
@@ -111,6 +125,13 @@ export class LargeRemovals {
       this.#running = undefined;
       this.#resume(failure);
     }
+  }
+
+  async #resumeWith(caller: Caller, results: Promise<TextResults>): Promise<void> {
+    caller.textResults = await results;
+    if (this.#stepping.get(caller.queue) === caller) this.#stepping.delete(caller.queue);
+    if (this.#isClosed) this.start();
+    else this.#resume();
   }
 
   #resume(failure?: Error): void {

@@ -30,6 +30,7 @@ import {
   suspectsNotice,
   Transaction,
   Unfinished,
+  UnreadError,
   Waiters,
   workInMs,
 } from '../model/index.js';
@@ -191,13 +192,15 @@ export class QueueStore implements QueueAccess {
       const reserveTier = isWorker && listedTier === 'add' ? 'work' : listedTier;
       const callId = this.#isClosed ? undefined : options.callId?.();
       const allowance = options.allowance?.();
-      const caller = { name, queue, args, keepsOrder: !isWorker && !isRead(name) };
+      const caller: Caller = { name, queue, args, keepsOrder: !isWorker && !isRead(name) };
       const submit = (operation: Operation): Promise<unknown> => {
         if (this.#isClosed) return Promise.reject(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
         const apply = (tx: Transaction): unknown => {
           const firstChange = tx.changeSet.changes.length;
           tx.admit = (each) => this.#removals.admit(tx, each, caller);
-          const result = this.#memory.run(tx, tx.queue(queue), name, operation, args, isWorker);
+          const result = this.#withTexts(tx, caller, () =>
+            this.#memory.run(tx, tx.queue(queue), name, operation, args, isWorker),
+          );
           if (mayUse !== undefined) assertMayUse(tx, name, firstChange, mayUse);
           if (result instanceof Unfinished && !this.#isClosed) this.#removals.beginSteps(caller);
           return result;
@@ -283,6 +286,16 @@ export class QueueStore implements QueueAccess {
     await this.#texts.settled();
     this.#contexts.stop();
     await this.log.close();
+  }
+
+  #withTexts(tx: Transaction, caller: Caller, run: () => unknown): unknown {
+    tx.textResults = caller.textResults;
+    try {
+      return run();
+    } catch (error) {
+      if (error instanceof UnreadError) this.#removals.awaitTexts(tx, caller, error);
+      throw error;
+    }
   }
 
   /** On a full disk, the crash recovery may not be stored at startup. Each write then repeats it until one succeeds. */

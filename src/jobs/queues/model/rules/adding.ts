@@ -17,7 +17,7 @@ import { bodyOf } from './job-view.js';
 import { delay, place, placeNew } from './placement.js';
 import { type Refusal, RefusedError } from './refused.error.js';
 import { discard } from './removal.js';
-import { freeExpiredId } from './retention.js';
+import { freeExpiredIds } from './retention.js';
 
 export interface Deduplication {
   readonly id: string;
@@ -63,7 +63,7 @@ export type Successor = readonly [
 export function addJobs(tx: Transaction, queue: QueueState, jobs: readonly NewJob[]): string[] {
   assertBulk(tx, jobs);
   if (jobs.length === 0) return [];
-  for (const job of jobs) freeExpiredId(tx, queue, job);
+  freeExpiredIds(tx, queue, jobs);
   // On Redis, a job with a custom id also uses up a number. Doing the same here makes the generated ids match Redis's.
   const idOf = nextIds(tx, queue, jobs.length);
   return jobs.map((job, index) => {
@@ -84,7 +84,12 @@ export function addFlow(
     nodes.map(({ job }) => job),
   );
   // This comes first, because an old child would look needed by the new parent with the same id.
-  for (const { queue, job } of nodes) freeExpiredId(tx, tx.queue(queue), job);
+  for (const queue of new Set(nodes.map((node) => node.queue)))
+    freeExpiredIds(
+      tx,
+      tx.queue(queue),
+      nodes.flatMap((node) => (node.queue === queue ? node.job : [])),
+    );
   const results = nodes.map(({ queue, job }) => {
     try {
       const number = nextId(tx, tx.queue(queue));

@@ -46,6 +46,11 @@ export function bodyOf(name: string, options: object, data: string): string {
   return `${JSON.stringify([name, options])}\n${data}`;
 }
 
+/** The first line of a body. */
+export function headOf(body: string): [name: string, options: Record<string, unknown>] {
+  return JSON.parse(body.slice(0, body.indexOf('\n'))) as [string, Record<string, unknown>];
+}
+
 /** The body of a job whose data `updateData` has replaced, without the first data. */
 export function bodyWithoutData(body: string): string {
   return `${body.slice(0, body.indexOf('\n'))}\n{}`;
@@ -138,14 +143,13 @@ function viewOf(job: Job, [body, data, progress, result, failedReason, stacktrac
   // A cancelled job that has stalled is failed by the next worker.
   const deferredFailure = (state === 'failed' ? undefined : cancelReason) ?? details?.deferredFailure;
   const text = orUndefined(body) ?? bodyOf('unreadable', {}, '{}');
-  const lineEnd = text.indexOf('\n');
-  const [name, options] = JSON.parse(text.slice(0, lineEnd)) as [string, Record<string, unknown>];
+  const [name, options] = headOf(text);
   return {
     id: job.key,
     state,
     name,
     options,
-    data: data === undefined ? text.slice(lineEnd + 1) : (orUndefined(data) ?? '{}'),
+    data: data === undefined ? text.slice(text.indexOf('\n') + 1) : (orUndefined(data) ?? '{}'),
     progress: orUndefined(progress),
     result: orUndefined(result),
     failedReason: typeof failedReason === 'object' ? failedReason.damage : failedReason,

@@ -1,16 +1,16 @@
 import { areTimersFake, GAP_GRACE_MS, UNUSUAL_GAP_MS } from '../../../../foundation/common/async/index.js';
 import { clockDoubtMs } from '../retention-clock.js';
-import type { Job, Position, QueueState, Transaction } from '../state/index.js';
+import type { Job, Loaded, Position, QueueState, Transaction } from '../state/index.js';
 import { ALL_QUEUES } from './erasing.js';
 import { find, stateOfChild } from './flows.js';
-import { type JobView, withViewOrStandIn } from './job-view.js';
+import { headOf, type JobView, withViewOrStandIn } from './job-view.js';
 import type { Finished } from './metrics.js';
 import { discard } from './removal.js';
 
 /*
  * A connection's `removeOnComplete` and `removeOnFail`, applied while no job finishes. Workers store the rules in their
- * queue, because only they know whether an option of their own replaces them. A job's own option is in its body, which
- * a write cannot load. So a read selects the expired jobs, and a write removes them.
+ * queue, because only they know whether an option of their own replaces them. A job's own option is in its body, and
+ * loading that in a write holds up its queue. So a read selects the expired jobs, and a write removes them.
  */
 
 const RETENTION = 'retention';
@@ -144,26 +144,40 @@ function isNeededByParent(tx: Transaction, queue: QueueState, job: Job): boolean
   return parent.job.state !== 'failed' || stateOfChild(parent, { queue, job }) === 'pending';
 }
 
+/** The job with this id, if it is past its rule's age and only a long gap has kept it. */
+function keptByGap(tx: Transaction, queue: QueueState, id: string | undefined): Job | undefined {
+  const job = id === undefined ? undefined : queue.jobs.get(id);
+  if (job?.state !== 'completed' && job?.state !== 'failed') return undefined;
+  // Nothing is swept under fake timers, so nothing is held back either.
+  if (areTimersFake()) return undefined;
+  const { age, sparedUntil = 0 } = storedRuleOf(queue, job.state);
+  if (age === undefined || job.score <= sparedUntil) return undefined;
+  if (tx.now - (lastFinishBeforeGrace(tx, queue) ?? tx.now) <= UNUSUAL_GAP_MS) return undefined;
+  // A jump that this process has seen is no downtime.
+  return job.score <= tx.now - clockDoubtMs(age) - age * MS_PER_SECOND ? job : undefined;
+}
+
 /**
  * After a long gap, the sweep keeps expired jobs for a while, because the clock may be ahead. Such a job must not make
- * a new job with its id a duplicate, which would lose that one for good. So the add removes it.
- * @param added its options stand for those of the stored job, whose body a write cannot load
+ * a new job with its id a duplicate, which would lose that one for good. So the add removes it, if the sweep would.
  */
-export function freeExpiredId(
+export function freeExpiredIds(
   tx: Transaction,
   queue: QueueState,
-  added: { readonly id: string | undefined; readonly options: object },
+  added: readonly { readonly id: string | undefined }[],
 ): void {
-  const job = added.id === undefined ? undefined : queue.jobs.get(added.id);
-  if (job?.state !== 'completed' && job?.state !== 'failed') return;
-  // Nothing is swept under fake timers, so nothing is held back either.
-  if (areTimersFake() || (Reflect.get(added.options, REMOVAL_OPTIONS[job.state]) ?? null) !== null) return;
-  const { age, sparedUntil = 0 } = storedRuleOf(queue, job.state);
-  if (age === undefined || job.score <= sparedUntil) return;
-  if (tx.now - (lastFinishBeforeGrace(tx, queue) ?? tx.now) <= UNUSUAL_GAP_MS) return;
-  // A jump that this process has seen is no downtime.
-  const expiredUntil = tx.now - clockDoubtMs(age) - age * MS_PER_SECOND;
-  if (job.score <= expiredUntil && !isNeededByParent(tx, queue, job)) discard(tx, queue, job);
+  const jobs = added.flatMap(({ id }) => keptByGap(tx, queue, id) ?? []);
+  if (jobs.length === 0) return;
+  const keyOf = ({ key, seq }: Job): string => JSON.stringify([queue.name, key, seq]);
+  for (const state of FINISHED_STATES) {
+    const ofState = jobs.filter((job) => job.state === state);
+    const bodies = new Map(ofState.map((job) => [keyOf(job), job.body]));
+    const hasNoOption = (body: Loaded): boolean =>
+      typeof body === 'string' && (headOf(body)[1][REMOVAL_OPTIONS[state]] ?? null) === null;
+    const free = tx.testTexts(queue.name, bodies, hasNoOption);
+    const expired = ofState.filter((job) => free.has(keyOf(job))).map(({ key, seq }): ExpiredJob => [key, seq]);
+    removeExpired(tx, queue, state, expired);
+  }
 }
 
 /** The view of a finished job has a deferred failure if its options could not be read. */

@@ -69,5 +69,7 @@ export {
   type Loaded,
   type Locks,
   type OperationContext,
+  type TextResults,
   Transaction,
+  UnreadError,
 } from './transaction.js';

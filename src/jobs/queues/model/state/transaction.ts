@@ -17,11 +17,27 @@ const STEP_BYTES = 64 * 1024;
  * may delete only a `share` of a step.
  */
 const CROWDED = { groupSteps: 16, share: 1 / 16 };
+/** A write loads about this many bytes of texts at a time. */
+const TESTED_BYTES = 1024 * 1024;
 
 /** The operation has reached a queue that is busy with a removal. It is undone, and runs again after that. */
 export class BusyError extends Error {
   constructor(readonly queue: string) {
     super(`${queue} is busy with a removal`);
+  }
+}
+
+/** The result of {@link Transaction.testTexts} for each key, or why its text could not be read. */
+export type TextResults = ReadonlyMap<string, boolean | Error>;
+
+/** A write depends on texts that are not in memory. It is undone, and runs again with their results. */
+export class UnreadError extends BusyError {
+  /** @param results never rejects */
+  constructor(
+    queue: string,
+    readonly results: Promise<TextResults>,
+  ) {
+    super(queue);
   }
 }
 
@@ -96,6 +112,8 @@ export class Transaction {
   readonly busyQueues: string[] = [];
   /** Called before the operation uses a queue. @throws {BusyError} if it must wait for that queue */
   admit: ((queue: string) => void) | undefined;
+  /** What earlier runs of the operation have waited for. See {@link UnreadError}. */
+  textResults: TextResults | undefined;
   #chargedBytes = 0;
   #spentBytes = 0;
 
@@ -236,6 +254,29 @@ export class Transaction {
     return Array.isArray(loaded) ? finish(loaded) : loaded.then(finish);
   }
 
+  /**
+   * Lets a write depend on stored texts. It keeps none of them, so they are not charged.
+   * @param texts by keys that identify them across runs
+   * @returns the keys of those that pass the test
+   * @throws {UnreadError} in a directory, if they must be read from the log
+   */
+  testTexts(queue: string, texts: ReadonlyMap<string, Text>, test: (text: Loaded) => boolean): Set<string> {
+    const results = new Map(this.textResults);
+    for (const page of pagesOf([...texts].filter(([key]) => !results.has(key)))) {
+      const noteEach = (resultOf: (index: number) => boolean | Error): TextResults => {
+        for (const [index, [key]] of page.entries()) results.set(key, resultOf(index));
+        return results;
+      };
+      const noteLoaded = (loaded: Loaded[]): TextResults => noteEach((index) => test(loaded[index] as Loaded));
+      const noteFailure = (error: unknown): TextResults => noteEach(() => error as Error);
+      const loaded = this.context.load(page.map(([, text]) => text));
+      if (!Array.isArray(loaded)) throw new UnreadError(queue, loaded.then(noteLoaded).catch(noteFailure));
+      noteLoaded(loaded);
+    }
+    for (const result of results.values()) if (typeof result !== 'boolean') throw result;
+    return new Set([...texts.keys()].filter((key) => results.get(key)));
+  }
+
   newLock(token: string, durationMs: number, isRemote?: boolean): Lock {
     return this.context.locks.create(token, durationMs, this.now, isRemote);
   }
@@ -247,5 +288,17 @@ export class Transaction {
   #replace(queue: QueueState, previous: Row | undefined, next: Row | undefined): void {
     this.state.replace(queue, previous, next);
     this.changeSet.changes.push({ queue: queue.name, previous, next });
+  }
+}
+
+function* pagesOf(texts: readonly [key: string, Text][]): Generator<[key: string, Text][]> {
+  let start = 0;
+  let bytes = 0;
+  for (const [index, [, text]] of texts.entries()) {
+    bytes += typeof text === 'string' ? text.length : text.bytes;
+    if (bytes < TESTED_BYTES && index + 1 < texts.length) continue;
+    yield texts.slice(start, index + 1);
+    start = index + 1;
+    bytes = 0;
   }
 }
