@@ -53,3 +53,19 @@ it.each(STORES)('searches a backlog of jobs on %s from its newest to its oldest'
   for (const text of ['"n": 0', 'j0'])
     expect(await node.find({ text })).toMatchObject({ items: [{ id: 'j0' }], searched: 600, notSearched: [] });
 });
+
+it.each(STORES)('lets no newer jobs with a matching name hide a match of an id or of data, on %s', async (kind) => {
+  const store = await newStore(kind);
+  const node = await store.start({}, { imports: [BullModule.registerQueue({ name: 'mail' })] });
+  await node.app.get<Queue>(getQueueToken('mail')).addBulk([
+    { name: 'a', data: {}, opts: { jobId: 'nightly', timestamp: 1e12 } },
+    { name: 'nightly', data: { text: `${'x'.repeat(300)} nightly` }, opts: { jobId: 'data', timestamp: 1e12 + 1 } },
+    ...Array.from({ length: 600 }, (_, n) => ({
+      name: 'nightly-report',
+      data: {},
+      opts: { jobId: `j${n}`, timestamp: 1e12 + 2 + n },
+    })),
+  ]);
+  const { items } = await node.find({ text: 'nightly', limit: 4 });
+  expect(items.map(({ id }) => id)).toEqual(['j599', 'j598', 'data', 'nightly']);
+});

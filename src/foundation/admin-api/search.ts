@@ -41,6 +41,8 @@ interface Found {
   readonly event: string;
   /** Up to 200 characters of its JSON, as text. */
   readonly preview: string;
+  /** Set if only its job name or its topic matches. Such items get the places that the other matches leave. */
+  readonly byName?: true | undefined;
 }
 
 export interface FoundMessage extends Found {
@@ -90,7 +92,10 @@ export function keyOfFound(item: FoundItem): string {
 export function newestFound<Item extends FoundItem>(items: readonly Item[], limit: number): Item[] {
   const unique = [...new Map(items.map((item) => [keyOfFound(item), item])).values()];
   const offsetOf = (item: FoundItem): number => ('offset' in item ? item.offset : 0);
-  return unique.sort((a, b) => (b.at ?? 0) - (a.at ?? 0) || offsetOf(b) - offsetOf(a)).slice(0, limit);
+  const byTime = (a: Item, b: Item): number => (b.at ?? 0) - (a.at ?? 0) || offsetOf(b) - offsetOf(a);
+  // A common name must not hide the job that has the text as its id or in its data.
+  const byRank = (a: Item, b: Item): number => Number(a.byName ?? false) - Number(b.byName ?? false) || byTime(a, b);
+  return unique.sort(byRank).slice(0, limit).sort(byTime);
 }
 
 /** Runs a search to its end. Each step that it yields has all items so far. */

@@ -37,7 +37,7 @@ export async function readJobs(
     source.position as SearchCursor | undefined,
   );
   const items = jobs
-    .map(jobSummaryOf)
+    .map((found) => ({ ...jobSummaryOf(found), byName: found.byName }))
     .filter(({ id }) => state === undefined || id !== text)
     .map((job): FoundJob => ({
       kind: 'job',
@@ -48,6 +48,7 @@ export async function readJobs(
       state: job.state,
       error: job.state === 'completed' ? undefined : job.failedReason,
       preview: job.data,
+      byName: job.byName,
     }));
   const count = next === undefined ? source.left : Math.min(source.left, STEP_JOBS);
   // The score of a finished job is the time at which it finished.

@@ -89,15 +89,19 @@ export class LogSources {
     return [{ kind: 'dead-letter', at: letter.timestamp, topic, offset, ...found, outcomes }];
   }
 
-  private match(topic: string, { id, key, content }: StoredMessage): { event: string; preview: string } | undefined {
+  private match(
+    topic: string,
+    { id, key, content }: StoredMessage,
+  ): Pick<FoundMessage, 'event' | 'preview' | 'byName'> | undefined {
     const { text } = this.request;
     const json = content?.toString() ?? '';
-    if (id !== text && key !== text && topic !== text && !this.hasText(json)) return undefined;
+    const byName = id === text || key === text || this.hasText(json) ? undefined : true;
+    if (byName && topic !== text) return undefined;
     const stored = storedEventIn(topic, json);
-    if (stored === undefined) return { event: topic, preview: previewOf(json, text) };
+    if (stored === undefined) return { event: topic, preview: previewOf(json, text), byName };
     // The fields after the arguments are for the handler, and not for people.
     const args = json.slice(stored.argsAt, -1).replace(/(?<=]),"from":"[^"]*"$/, '');
-    return { event: stored.event, preview: previewOf(args, text) };
+    return { event: stored.event, preview: previewOf(args, text), byName };
   }
 }
 

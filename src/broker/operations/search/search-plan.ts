@@ -1,4 +1,9 @@
-import { MAX_SEARCH_LIMIT, QUEUE_JOB_STATES, type SearchStep } from '../../../foundation/admin-api/index.js';
+import {
+  type FoundItem,
+  MAX_SEARCH_LIMIT,
+  QUEUE_JOB_STATES,
+  type SearchStep,
+} from '../../../foundation/admin-api/index.js';
 import { counted, type Field, integer, invalid, list, object, oneOf, optional, text } from '../../management/index.js';
 
 /** What all steps of one search may read. The numbers of topics and queues also limit the size of its cursor. */
@@ -42,6 +47,8 @@ interface State {
   sources: readonly Source[];
   /** Of the newest matches, newest first: one more than the limit, which shows that some are left out. */
   times: readonly number[];
+  /** The number of matches by name, which `times` leaves out. Absent if there are none, as in a cursor of 0.7.0. */
+  byName?: number | undefined;
   notes: readonly string[];
   searched: number;
   bytes: number;
@@ -66,6 +73,7 @@ const SOURCE = object<Source>({
 const STATE = object<State>({
   sources: upTo(MAX_SOURCES, SOURCE),
   times: upTo(MAX_SEARCH_LIMIT + 1, number),
+  byName: optional(integer(0)),
   notes: upTo(MAX_NOTES, text(MAX_TEXT_LENGTH)),
   searched: integer(0),
   bytes: integer(0),
@@ -112,10 +120,14 @@ export class SearchPlan {
     this.state.notes = [...new Set([...this.state.notes, note.slice(0, MAX_TEXT_LENGTH)])].slice(0, MAX_NOTES);
   }
 
-  advance(source: Source, { items, count, bytes, rest, note }: Read<{ readonly at?: number | undefined }>): void {
+  advance(source: Source, { items, count, bytes, rest, note }: Read<Pick<FoundItem, 'at' | 'byName'>>): void {
     const { state } = this;
     state.sources = [...state.sources.filter((each) => each !== source), ...(rest === undefined ? [] : [rest])];
-    state.times = [...state.times, ...items.map(({ at = 0 }) => at)].sort((a, b) => b - a).slice(0, this.limit + 1);
+    const times = items.flatMap(({ at = 0, byName }) => (byName ? [] : at));
+    state.times = [...state.times, ...times].sort((a, b) => b - a).slice(0, this.limit + 1);
+    if (times.length < items.length) state.byName = (state.byName ?? 0) + items.length - times.length;
+    if (state.byName !== undefined && state.times.length + state.byName > this.limit)
+      this.note(`older matches of only a name or a topic: the search stops at ${counted(this.limit, 'result')}`);
     state.searched += count;
     state.bytes += bytes;
     if (note !== undefined) this.note(note);

@@ -112,3 +112,18 @@ it('gets past a millisecond that has more matches than the limit, and says so', 
   expect((await page(second.olderUntil)).found).toEqual([3900, 3800]);
   expect(second.notSearched).toContainEqual(expect.stringContaining('any further matches of the same millisecond'));
 });
+
+it('gives matches of only the topic the places that the other matches leave, and says so', async () => {
+  const nodes = await filledNodes();
+  const oldest = Buffer.from(JSON.stringify({ topic: 'audit', content: 'sent to t0', timestamp: START_MS - 1 }));
+  await (await nodes[0].engine.create('audit')).append([oldest]);
+  for (const node of nodes) await node.get('topics');
+  const { items, notSearched } = await find(nodes, { text: 't0', limit: 3 });
+  expect(items.map(({ event, byName }) => [event, byName])).toEqual([
+    ['t0', true],
+    ['t0', true],
+    ['audit', undefined],
+  ]);
+  expect(items[1].at).toBeGreaterThan(START_MS + COUNT - 50);
+  expect(notSearched).toEqual(['older matches of only a name or a topic: the search stops at 3 results']);
+});

@@ -58,6 +58,8 @@ export interface FoundJob {
   readonly dueAt: number | undefined;
   /** Of a failed job that a search has found. */
   readonly errorPattern?: string | undefined;
+  /** Set if only `orInName` has found it. */
+  readonly byName?: true | undefined;
 }
 
 export interface SearchStep<Item> {
@@ -184,7 +186,11 @@ export async function searchJobs(
   const maxJobs = needsTexts(filter) ? STEP_JOBS : Math.min(maxCount, STEP_JOBS);
   const maxSeq = maxSeqOf(tx, queue, cursor);
   const { items: jobs, next } = candidatesOf(tx, queue, filter, cursor, [maxJobs, STEP_BYTES]);
-  const found = await matching(tx, jobs, filter, (job, view) => ({ job, preview: previewOf(job, view) }));
+  const matchesData = filter.orInName === true ? matcherOf({ ...filter, orInName: false }) : () => true;
+  const found = await matching(tx, jobs, filter, (job, view) => ({
+    job,
+    preview: { ...previewOf(job, view), ...(!matchesData(view) && { byName: true as const }) },
+  }));
   const last = found.length > maxCount ? found[maxCount - 1]?.job : undefined;
   return {
     items: found.slice(0, maxCount).map(({ preview }) => preview),
