@@ -36,6 +36,17 @@ async function application(dirName = 'data') {
     await program.printed(/ready/);
     return program;
   };
+  /**
+   * Starts a worker that stays the owner. A second process makes it move the store to a thread, and may win the lock
+   * during that move. So a client that never takes the lock connects first.
+   */
+  const startOwner = async (name: string): Promise<NodeProcess> => {
+    const program = await start(name, WORKER);
+    const client = keep(new Queue('mail', { connection: mmmqConnection({ dir, serve: false, lockWaitMs: 60_000 }) }));
+    await client.waitUntilReady();
+    await client.close();
+    return program;
+  };
   const owner = (): number => Number.parseInt(readFileSync(join(dir, '.mmmq.lock'), 'utf8'), 10);
   /** Waits until each of these workers has run more jobs. */
   const progressOf = async (...names: string[]): Promise<void> => {
@@ -59,7 +70,7 @@ async function application(dirName = 'data') {
     const runs = lines('ran').map((line) => line.split(' ') as [string, string]);
     expect(repeated(runs.filter(([, name]) => !killed.includes(name)).map(([data]) => data))).toEqual([]);
   };
-  return { parent, dir, lines, launch, start, owner, progressOf, expectEachJobOnce };
+  return { parent, dir, lines, launch, start, startOwner, owner, progressOf, expectEachJobOnce };
 }
 
 function repeated(values: readonly string[]): string[] {
@@ -92,7 +103,7 @@ describe('several processes on one directory', () => {
 
   it('go on when a worker and a producer that do not own it are killed', async () => {
     const app = await application();
-    const owner = await app.start('a', WORKER);
+    const owner = await app.startOwner('a');
     const [worker, web] = await Promise.all([app.start('b', WORKER), app.start('web', WEB)]);
     await app.progressOf('a', 'b');
     await worker.end('SIGKILL');
@@ -164,7 +175,7 @@ describe('several processes on one directory', () => {
 
   it('say which paused owner they wait for, and go on when it resumes', async () => {
     const app = await application();
-    const owner = await app.start('a', WORKER);
+    const owner = await app.startOwner('a');
     const web = await app.start('web', WEB);
     owner.kill('SIGSTOP');
     jest.spyOn(console, 'warn').mockReturnValue();
@@ -180,7 +191,7 @@ describe('several processes on one directory', () => {
 
   it('can be verified and backed up, but not repaired, while they run and after a kill', async () => {
     const app = await application();
-    const owner = await app.start('a', WORKER);
+    const owner = await app.startOwner('a');
     const queue = queueOn(app.dir, 'other');
     await queue.add('job', 1);
     await queue.close();
@@ -197,7 +208,7 @@ describe('several processes on one directory', () => {
 
   it('do not start again from an empty directory when theirs was removed', async () => {
     const app = await application();
-    const owner = await app.start('a', WORKER);
+    const owner = await app.startOwner('a');
     const connection = mmmqConnection({ dir: app.dir });
     const worker = keep(new Worker('other', async () => undefined, { connection }));
     await worker.waitUntilReady();
