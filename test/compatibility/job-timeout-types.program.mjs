@@ -1,4 +1,5 @@
-// Compiles `jobTimeoutMs` functions and an own client's reply under `strict`, and prints each check's errors as JSON.
+// Compiles `jobTimeoutMs` functions, an own client's reply and an own decorator under `strict`, and prints each check's
+// errors as JSON.
 import { join } from 'node:path';
 import ts from 'typescript';
 
@@ -36,6 +37,18 @@ const FUNCTIONS = {
   `,
 };
 
+/** An application's decorator that has its own names for retries. It stands for 0.7.0. */
+const decoratorOf = (root) => `
+  import * as events from '${root}/application/durable/events/event.decorators.js';
+
+  interface Retries { backoff: 'fixed' | 'exponential'; maxAttempts: string }
+  interface OwnOptions extends events.DurableOnEventOptions, Retries { from?: Date }
+  interface OwnClassOptions extends events.DurableEventsHandlerOptions<Date>, Retries {}
+  export const Retried = ({ backoff, maxAttempts, from, ...rest }: OwnOptions) => events.DurableOnEvent('paid', rest);
+  export const RetriedClass = ({ backoff, maxAttempts, ...rest }: OwnClassOptions) =>
+    events.DurableEventsHandler(Date, rest);
+`;
+
 const sourceOf = (root, functions) => `
   import type { Job, JobsOptions, WorkerOptions } from 'bullmq';
   import type { WorkerSupervision } from '${root}/jobs/bullmq/added-options.js';
@@ -62,7 +75,8 @@ const host = ts.createCompilerHost(OPTIONS);
 const parsed = new Map();
 
 function errorsOf({ root, releases }) {
-  const text = sourceOf(root, releases.map((commit) => FUNCTIONS[commit]).join(''));
+  const functions = releases.map((commit) => FUNCTIONS[commit]).join('');
+  const text = sourceOf(root, functions) + (releases.includes('9de22889') ? decoratorOf(root) : '');
   const file = ts.createSourceFile(FILE, text, {
     languageVersion: OPTIONS.target,
     impliedNodeFormat: ts.ModuleKind.ESNext,

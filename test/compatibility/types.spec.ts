@@ -15,7 +15,7 @@ describe('the types of the released versions', () => {
     expect(JSON.parse(stdout)).toEqual([]);
   });
 
-  it('compile the timeout functions of each release, on that release and today', async () => {
+  it('compile the timeout functions and the own decorators of each release, on that release and today', async () => {
     const releases = ['f633f18a', '9de22889'];
     const checks = [{ root: join(ROOT, 'src'), releases }];
     for (const commit of releases) checks.push({ root: (await releasedSource(commit)).root, releases: [commit] });

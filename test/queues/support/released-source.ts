@@ -14,6 +14,7 @@ const DIGEST_CHARACTERS = 12;
 const THREAD = 'src/queues/connection/owner-thread.program';
 /** Today's paths of the folders that were at the top of `src` until 0.7.0. */
 const MOVED = [
+  'application/durable',
   'application/local',
   'application/testing',
   'clients/consumer',

@@ -11,9 +11,9 @@ import {
 import type { PayloadClass } from '../payload/index.js';
 import { checkedOptions, type EventHandlerOptions, HANDLER_OPTIONS } from './handler-options.js';
 
-/** Options of `@DurableOnEvent`. */
+/** What identifies a handler and its events. `@DurableOnEvent` also takes the {@link EventHandlerOptions}. */
 // oxlint-disable-next-line typescript/no-explicit-any -- The emitter's arguments have no types.
-export interface DurableOnEventOptions<Args extends readonly unknown[] = any[]> extends EventHandlerOptions {
+export interface DurableOnEventOptions<Args extends readonly unknown[] = any[]> {
   /**
    * Identifies the handler's stored events, so keep it when you rename the method. It is also its name in
    * `events.listeners` and in the console.
@@ -28,9 +28,11 @@ export interface DurableOnEventOptions<Args extends readonly unknown[] = any[]> 
   readonly classes?: readonly PayloadClass[] | undefined;
 }
 
-/** Options of `@DurableEventsHandler`. `scope` and `durable` are those of `@Injectable`. */
-export interface DurableEventsHandlerOptions<Event = unknown>
-  extends Omit<DurableOnEventOptions<[Event]>, 'from'>, ScopeOptions {}
+/** The same for `@DurableEventsHandler`. `scope` and `durable` are those of `@Injectable`. */
+export interface DurableEventsHandlerOptions<Event = unknown> extends DurableOnEventOptions<[Event]>, ScopeOptions {}
+
+/** The two stay apart, because an application's interface may extend the first with a `backoff` of its own. */
+type AllOnEventOptions = DurableOnEventOptions & EventHandlerOptions;
 
 /** @internal */
 export interface EventDeclaration extends HandlerDeclaration {
@@ -65,7 +67,7 @@ const CIRCULAR_IMPORT = 'a circular import can make one undefined';
  */
 export function DurableOnEvent(
   event: string | symbol | readonly (string | symbol)[],
-  options: DurableOnEventOptions,
+  options: AllOnEventOptions,
 ): MethodDecorator {
   const decorator = '@DurableOnEvent';
   const segments = [event].flat();
@@ -99,7 +101,7 @@ export function DurableOnEvent(
  */
 export function DurableEventsHandler<EventClass extends PayloadClass>(
   events: EventClass | readonly EventClass[],
-  options: DurableEventsHandlerOptions<EventClass['prototype']>,
+  options: DurableEventsHandlerOptions<EventClass['prototype']> & Omit<EventHandlerOptions, 'from'>,
 ): ClassDecorator {
   const decorator = '@DurableEventsHandler';
   const handled: unknown[] = [events].flat();
@@ -133,7 +135,7 @@ export function DurableEventsHandler<EventClass extends PayloadClass>(
 function declarationOf(
   decorator: string,
   known: readonly string[],
-  options: Partial<DurableOnEventOptions<never>> = {},
+  options: Partial<DurableOnEventOptions<never>> & EventHandlerOptions = {},
 ): EventDeclaration {
   const rules = new OptionRules(decorator);
   rules.object('', options, known);
