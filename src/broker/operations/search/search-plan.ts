@@ -18,6 +18,8 @@ const [FIRST_READS, LATER_READS] = [64, 8];
 const MAX_NOTES = 20;
 const MAX_NAMES = 5;
 const MAX_TEXT_LENGTH = 65_536;
+/** A match of only a name counts as older than any other. A node of 0.7.0 rejects a cursor with another field. */
+const BY_NAME_MS = -1;
 const SAME_TIME = 'any further matches of the same millisecond: only a higher limit or a more exact text finds them';
 
 /** A log or a list of jobs, which a search reads from its end. */
@@ -47,8 +49,6 @@ interface State {
   sources: readonly Source[];
   /** Of the newest matches, newest first: one more than the limit, which shows that some are left out. */
   times: readonly number[];
-  /** The number of matches by name, which `times` leaves out. Absent if there are none, as in a cursor of 0.7.0. */
-  byName?: number | undefined;
   notes: readonly string[];
   searched: number;
   bytes: number;
@@ -73,7 +73,6 @@ const SOURCE = object<Source>({
 const STATE = object<State>({
   sources: upTo(MAX_SOURCES, SOURCE),
   times: upTo(MAX_SEARCH_LIMIT + 1, number),
-  byName: optional(integer(0)),
   notes: upTo(MAX_NOTES, text(MAX_TEXT_LENGTH)),
   searched: integer(0),
   bytes: integer(0),
@@ -123,11 +122,8 @@ export class SearchPlan {
   advance(source: Source, { items, count, bytes, rest, note }: Read<Pick<FoundItem, 'at' | 'byName'>>): void {
     const { state } = this;
     state.sources = [...state.sources.filter((each) => each !== source), ...(rest === undefined ? [] : [rest])];
-    const times = items.flatMap(({ at = 0, byName }) => (byName ? [] : at));
+    const times = items.map(({ at = 0, byName }) => (byName ? BY_NAME_MS : at));
     state.times = [...state.times, ...times].sort((a, b) => b - a).slice(0, this.limit + 1);
-    if (times.length < items.length) state.byName = (state.byName ?? 0) + items.length - times.length;
-    if (state.byName !== undefined && state.times.length + state.byName > this.limit)
-      this.note(`older matches of only a name or a topic: the search stops at ${counted(this.limit, 'result')}`);
     state.searched += count;
     state.bytes += bytes;
     if (note !== undefined) this.note(note);
@@ -140,7 +136,8 @@ export class SearchPlan {
       return { searched, total, notSearched: [], next: Buffer.from(JSON.stringify(this.state)).toString('base64url') };
     if (sources.length === 0 && times.length <= this.limit) return { searched, total, notSearched: notes, next: null };
     const cause = this.isExhausted ? 'has read as much as one search may' : `stops at ${counted(this.limit, 'result')}`;
-    const what = sources.length === 0 ? 'older matches' : `the rest of ${namesOf(sources)}`;
+    const older = times.at(-1) === BY_NAME_MS ? 'older matches of only a name or a topic' : 'older matches';
+    const what = sources.length === 0 ? older : `the rest of ${namesOf(sources)}`;
     const notSearched = [`${what}: the search ${cause}`, ...notes];
     const reachedMs = Math.max(this.floorMs, this.newestFirst[0]?.reachedMs ?? 0);
     if (reachedMs < this.until) return { searched, total, notSearched, olderUntil: reachedMs || undefined, next: null };

@@ -127,3 +127,10 @@ it('gives matches of only the topic the places that the other matches leave, and
   expect(items[1].at).toBeGreaterThan(START_MS + COUNT - 50);
   expect(notSearched).toEqual(['older matches of only a name or a topic: the search stops at 3 results']);
 });
+
+it('gives a cursor only the fields that a node of 0.7.0 accepts, also after matches of only the topic', async () => {
+  const { steps } = await find(await filledNodes(), { text: 't0', limit: 3 });
+  expect(steps[1].items[0].byName).toBe(true);
+  const cursor = JSON.parse(Buffer.from(steps[1].next, 'base64url').toString());
+  expect(Object.keys(cursor).sort()).toEqual(['bytes', 'notes', 'searched', 'sources', 'times']);
+});
