@@ -32,6 +32,7 @@ describe('mmmq status on a nearly full disk', () => {
         expect(await run(`publish a --text${more}`, ['x'.repeat(0.75 * MIB)])).toMatchObject({ code: 0 });
     };
     try {
+      expect((await run('status')).output).toMatch(/nearly full.* Add space\.?$/m);
       await publish(2, ' --delay 1h');
       const { code, output } = await run('status');
       expect(code).toBe(1);

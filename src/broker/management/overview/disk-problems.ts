@@ -45,7 +45,7 @@ export function diskProblems(
   const remedy = journal && JOURNALS[journal.name]?.remedy;
   const advice = remedy && `Add space, or ${remedy}.`;
   if (disk.freeBytes < MIN_FREE_BYTES) {
-    const more = cause ?? 'Add space, purge a topic or set a retention policy';
+    const more = cause ?? (topicBytes > 0 ? 'Add space, purge a topic or set a retention policy' : 'Add space');
     const message = `The disk is full or nearly full, with ${mib(disk.freeBytes)} free. ${more}`;
     return [{ kind: 'disk', severity: 'error', message, advice }];
   }
