@@ -6,6 +6,7 @@ import { PostgresServer } from '../support/postgres-server.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 
 const PROGRAM = join(import.meta.dirname, 'daily-job.program.mjs');
+const RAISED_AGE = join(import.meta.dirname, 'raised-age.program.mjs');
 const HOUR_MS = 3_600_000;
 const HOURS_AGO = { friday: 97, monday: 25, tuesday: 0 };
 
@@ -58,5 +59,44 @@ describe('a short process that adds the same job id after a gap', () => {
   it('does both today', async () => {
     const expected = onBoth({ ...ONCE, kept: 2 }, { ...ONCE, kept: 3 }, ONCE);
     expect(await runDays(resolve('dist'), Object.values(HOURS_AGO))).toMatchObject(expected);
+  });
+});
+
+describe.each(['a directory', 'PostgreSQL'])('adds after a gap and a deploy, before a worker starts, on %s', (kind) => {
+  const ageOf = (hours: number) => ({ removeOnComplete: { age: hours * 3_600 } });
+
+  /** @returns the adds that have replaced their job of Friday, which 0.7.0 ran with an age of one hour */
+  async function replacedOn(root: string, retention: object): Promise<string[]> {
+    const cwd = await newDirectory();
+    const store =
+      kind === 'PostgreSQL'
+        ? { postgres: { url: await server.createDatabase(), timeoutMs: 60_000 } }
+        : { dir: './data' };
+    const start = (settings: object) =>
+      run(RAISED_AGE, { cwd, env: { SETTINGS: JSON.stringify({ store, ...settings }) } });
+    const { root: released } = await releasedSource('9de22889');
+    const friday = start({ root: released, step: 'run', retention: ageOf(1), agoMs: HOURS_AGO.friday * HOUR_MS });
+    expect(await friday.ended()).toMatchObject({ code: 0 });
+    const today = start({ root, step: 'addAgain', retention });
+    const [, waiting] = await today.printed(/waiting: (.*)\n/);
+    expect(await today.ended()).toMatchObject({ code: 0 });
+    return JSON.parse(waiting);
+  }
+
+  it('replace no job that a raised age keeps, as on release 9de22889', async () => {
+    expect(await replacedOn((await releasedSource('9de22889')).root, ageOf(720))).toEqual([]);
+    expect(await replacedOn(resolve('dist'), ageOf(720))).toEqual([]);
+  });
+
+  it('replace no job if a count has taken the place of the age', async () => {
+    expect(await replacedOn(resolve('dist'), { removeOnComplete: { count: 100 } })).toEqual([]);
+  });
+
+  it.each([
+    ['both ages have passed', ageOf(48)],
+    ['only the workers have the option', {}],
+  ])('replace every job if %s', async (_case, retention) => {
+    const adds = ['flow', 'otherProcess', 'plain', ...(kind === 'PostgreSQL' ? ['transaction'] : [])];
+    expect(await replacedOn(resolve('dist'), retention)).toEqual(adds);
   });
 });

@@ -7,6 +7,7 @@ import {
   quietSinceOf,
   REMOVAL_OPTIONS,
   removesJobs,
+  type RetentionAges,
   type RetentionRule,
   type RetentionRules,
 } from '../queues/model/index.js';
@@ -44,6 +45,12 @@ export class SessionRetention {
     const { removeOnComplete, removeOnFail } = settings.retention;
     this.#rules = { completed: ruleOf(removeOnComplete), failed: ruleOf(removeOnFail) };
     if (worker === undefined || (removeOnComplete.age ?? removeOnFail.age) === undefined) this.#history = {};
+  }
+
+  /** A connection without a rule may only add jobs. Its adds follow the rule that the workers have stored. */
+  get ages(): RetentionAges | undefined {
+    const { completed, failed } = this.#rules;
+    return [completed, failed].some(removesJobs) ? { completed: completed.age, failed: failed.age } : undefined;
   }
 
   start(store: object): void {

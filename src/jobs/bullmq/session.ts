@@ -23,7 +23,7 @@ import type {
   KeepRule,
   QueueAccess,
   QueueCall,
-  QueueLimits,
+  ClientLimits,
 } from '../queues/model/index.js';
 import {
   type CurrentTransaction,
@@ -173,8 +173,8 @@ export class Session extends EventEmitter {
     return (this.#store as QueueAccess).clients();
   }
 
-  get limits(): QueueLimits {
-    return this.settings.limits;
+  get limits(): ClientLimits {
+    return { ...this.settings.limits, ages: this.#retention.ages };
   }
 
   keepRule(option: keyof Retention): KeepRule {
@@ -327,7 +327,7 @@ export class Session extends EventEmitter {
       this.#report(error);
     };
     scope.call ??= store.client({
-      limits: this.settings.limits,
+      limits: this.limits,
       waitsForWork: this.isRunning,
       storageRetry: this.isWorker ? { signal: scope.end, onError } : undefined,
     });

@@ -148,6 +148,8 @@ export {
   type Position,
   QUEUE_OWNER,
   type QueueLimits,
+  type ClientLimits,
+  type RetentionAges,
   type QueueState,
   RECORD_COPIES,
   RESIDENT,

@@ -3,7 +3,7 @@ import type { StagingTransaction } from '../../../foundation/core/index.js';
 import type { MarkedTransaction, RowWriter } from '../../../foundation/transactions/index.js';
 import type { ArgumentsOf, OperationName, ResultOf } from './operations.js';
 import type { EventId, StoredCompletion } from './rules/index.js';
-import type { Allowance, QueueLimits } from './state/index.js';
+import type { Allowance, ClientLimits } from './state/index.js';
 import type { StorageRetry } from './storage-call.js';
 
 /** Identifies a call, so that its repeat gets the first result. */
@@ -20,7 +20,7 @@ export interface CallId {
 
 /** The settings of one connection. Connections with different settings share a store. */
 export interface ClientOptions {
-  readonly limits: QueueLimits;
+  readonly limits: ClientLimits;
   /** Set for a worker. */
   readonly storageRetry?: StorageRetry | undefined;
   /**
@@ -73,7 +73,7 @@ export interface AttemptId {
 /** Writes that commit or roll back with the application's own transaction. */
 export interface JobTransactions {
   /** Like a client of the store, but only for `addJobs` and `addFlow`. A job without an id gets a UUID. */
-  client(transaction: RowWriter, limits: QueueLimits): QueueCall;
+  client(transaction: RowWriter, limits: ClientLimits): QueueCall;
   complete(transaction: MarkedTransaction, attempt: AttemptId, completion: StoredCompletion): Promise<void>;
   /** Whether this open transaction has added a child of the job. */
   hasAddedChild(transaction: StagingTransaction, queue: string, id: string): Promise<boolean>;

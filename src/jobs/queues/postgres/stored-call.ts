@@ -9,7 +9,8 @@ import {
   type Operation,
   type OperationName,
   OPERATIONS,
-  type QueueLimits,
+  type ClientLimits,
+  type RetentionAges,
   type StoredNode,
   type Transaction,
 } from '../model/index.js';
@@ -36,7 +37,7 @@ export interface GivenCall {
   readonly name: OperationName;
   readonly queue: string;
   readonly args: readonly unknown[];
-  readonly limits: QueueLimits;
+  readonly limits: ClientLimits;
   readonly callId?: CallId | undefined;
 }
 
@@ -70,7 +71,7 @@ export function prepareCall({ name, queue, args, limits, callId }: GivenCall, da
   const queues = [firstQueue, ...nodes.map((node) => node.queue), ...parents.map((parent) => parent.queue)];
   const receipt = callId?.isRepeat === true ? { client: callId.client, seq: callId.seq } : undefined;
   return {
-    stored: [token, 'addFlow', firstQueue, [nodes], receipt],
+    stored: [token, 'addFlow', firstQueue, limits.ages === undefined ? [nodes] : [nodes, limits.ages], receipt],
     keys: [...new Set([...queues.map(keyOf), ...links])],
     parentLinks: parents.map((parent) => childrenLinkOf(parent.queue, parent.id)),
     result,
@@ -88,10 +89,10 @@ export function takeIn(tx: Transaction, state: PartialState, rowId: string, stor
   state.takenIn.push(rowId);
   if (callId && hasOutcome(state, queue, callId)) return undefined;
   if (name === 'addFlow') {
-    const nodes = args[0] as StoredNode[];
+    const [nodes, ages] = args as [StoredNode[], RetentionAges?];
     if (addedAtUs !== undefined)
       for (const node of nodes) completeBeforeAdd(tx, tx.queue(node.queue), node.job, addedAtUs);
-    addOrStoreAsFailed(tx, tx.queue(queue), nodes);
+    addOrStoreAsFailed(tx, nodes, ages);
     return undefined;
   }
 

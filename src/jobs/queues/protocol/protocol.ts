@@ -1,5 +1,5 @@
 import { ErrorCode, errorMessage, InvalidValueError, MmmqError } from '../../../foundation/core/index.js';
-import { type ConnectedClient, type EventId, type QueueLimits, type Refusal, RefusedError } from '../model/index.js';
+import { type ConnectedClient, type EventId, type ClientLimits, type Refusal, RefusedError } from '../model/index.js';
 
 /* The messages between `RemoteQueues` and `QueueServer`. See docs/internals/job-protocol.md. */
 
@@ -37,7 +37,7 @@ export interface CallsRequest {
   readonly isWorker: boolean;
   /** Set if an earlier request with one of these calls got no response, and may still arrive. */
   readonly isRepeat?: boolean | undefined;
-  readonly limits: Partial<QueueLimits>;
+  readonly limits: Partial<ClientLimits>;
   /** Without `follows`, it begins with the oldest call that the client still waits for. */
   readonly calls: readonly WireCall[];
   /**

@@ -10,6 +10,7 @@ import {
   NoRoomError,
   type OperationName,
   type QueueAccess,
+  type ClientLimits,
   type QueueLimits,
 } from '../model/index.js';
 import { allowancesOf, type AnyCall, heapBytesOfRequest, tooLargeForHeap, whenThereIsRoom } from './budgeted-calls.js';
@@ -243,12 +244,12 @@ export class QueueServer {
     return [FAILED, isCapped ? { ...wire, message: `${wire.message} (the broker's own limits apply too)` } : wire];
   }
 
-  #limitsOf({ limits }: CallsRequest): QueueLimits {
+  #limitsOf({ limits }: CallsRequest): ClientLimits {
     const caps = this.options.limits ?? HIGHEST_LIMITS;
     const capped = { ...(this.options.limits ?? DEFAULT_LIMITS) };
     for (const name of Object.keys(capped) as (keyof QueueLimits)[])
       capped[name] = Math.min(limits[name] ?? capped[name], caps[name]);
-    return capped;
+    return { ...capped, ages: limits.ages };
   }
 
   async #wait({ queue, after, timeoutMs }: WaitRequest, { signal, connection }: RequestContext): Promise<void> {

@@ -4,7 +4,7 @@ import {
   DEFAULT_LIMITS,
   type OperationName,
   OPERATIONS,
-  type QueueLimits,
+  type ClientLimits,
 } from '../model/index.js';
 import { ARGUMENT_CHECKS, eventId, jobFilter, queueName, queuesOf } from './argument-checks.js';
 import {
@@ -47,9 +47,10 @@ const MAX_CLIENTS_PER_PROCESS = 50_000;
 const uniqueId = textWhere((id) => /^[\w-]{8,64}$/.test(id), 'must be 8 to 64 letters, digits, hyphens or underscores');
 /** A label is only shown, so a long one is truncated. */
 const label: Check<string> = (value) => text(value).slice(0, LABEL_MAX_LENGTH);
-const limits = pick(
-  Object.fromEntries(Object.keys(DEFAULT_LIMITS).map((name) => [name, optional(numberIn(1, Infinity))])),
-) as Check<Partial<QueueLimits>>;
+const limits = pick<Record<string, unknown>>({
+  ...Object.fromEntries(Object.keys(DEFAULT_LIMITS).map((name) => [name, optional(numberIn(1, Infinity))])),
+  ages: optional(pick({ completed: optional(natural), failed: optional(natural) })),
+}) as Check<Partial<ClientLimits>>;
 const client = pick<ConnectedClient>({
   id: natural,
   address: label,

@@ -6,6 +6,7 @@ import {
   JobRow,
   type ParentLink,
   type QueueState,
+  type RetentionAges,
   type Text,
   textOf,
   type Transaction,
@@ -49,6 +50,9 @@ export interface NewJob {
   readonly group?: string | undefined;
 }
 
+type FlowNode = { readonly queue: string; readonly job: NewJob };
+type NodeResult = { id: string } | { refusal: Refusal };
+
 /** A job that waits for the active job of its deduplication key. The note's text is its body. */
 export type Successor = readonly [
   id: string,
@@ -63,7 +67,7 @@ export type Successor = readonly [
 export function addJobs(tx: Transaction, queue: QueueState, jobs: readonly NewJob[]): string[] {
   assertBulk(tx, jobs);
   if (jobs.length === 0) return [];
-  freeExpiredIds(tx, queue, jobs);
+  freeExpiredIds(tx, queue, jobs, tx.limits.ages);
   // On Redis, a job with a custom id also uses up a number. Doing the same here makes the generated ids match Redis's.
   const idOf = nextIds(tx, queue, jobs.length);
   return jobs.map((job, index) => {
@@ -74,11 +78,12 @@ export function addJobs(tx: Transaction, queue: QueueState, jobs: readonly NewJo
 }
 
 /** Adds jobs to any queues, parents before their children. @returns each job's id, or why it was left out */
-export function addFlow(
-  tx: Transaction,
-  _queue: QueueState,
-  nodes: readonly { readonly queue: string; readonly job: NewJob }[],
-): ({ id: string } | { refusal: Refusal })[] {
+export function addFlow(tx: Transaction, _queue: QueueState, nodes: readonly FlowNode[]): NodeResult[] {
+  return addNodes(tx, nodes, tx.limits.ages);
+}
+
+/** @param ages those of the connection that has made the call, which may have run later */
+export function addNodes(tx: Transaction, nodes: readonly FlowNode[], ages: RetentionAges | undefined): NodeResult[] {
   assertBulk(
     tx,
     nodes.map(({ job }) => job),
@@ -89,6 +94,7 @@ export function addFlow(
       tx,
       tx.queue(queue),
       nodes.flatMap((node) => (node.queue === queue ? node.job : [])),
+      ages,
     );
   const results = nodes.map(({ queue, job }) => {
     try {

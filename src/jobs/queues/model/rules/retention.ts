@@ -1,6 +1,6 @@
 import { areTimersFake, GAP_GRACE_MS, UNUSUAL_GAP_MS } from '../../../../foundation/common/async/index.js';
 import { clockDoubtMs } from '../retention-clock.js';
-import type { Job, Loaded, Position, QueueState, Transaction } from '../state/index.js';
+import type { Job, Loaded, Position, QueueState, RetentionAges, Transaction } from '../state/index.js';
 import { ALL_QUEUES } from './erasing.js';
 import { find, stateOfChild } from './flows.js';
 import { headOf, type JobView, withViewOrStandIn } from './job-view.js';
@@ -145,12 +145,13 @@ function isNeededByParent(tx: Transaction, queue: QueueState, job: Job): boolean
 }
 
 /** The job with this id, if it is past its rule's age and only a long gap has kept it. */
-function keptByGap(tx: Transaction, queue: QueueState, id: string | undefined): Job | undefined {
+function keptByGap(tx: Transaction, queue: QueueState, id: string | undefined, ages?: RetentionAges): Job | undefined {
   const job = id === undefined ? undefined : queue.jobs.get(id);
   if (job?.state !== 'completed' && job?.state !== 'failed') return undefined;
   // Nothing is swept under fake timers, so nothing is held back either.
   if (areTimersFake()) return undefined;
-  const { age, sparedUntil = 0 } = storedRuleOf(queue, job.state);
+  const ofCaller = ages && { completed: { age: ages.completed }, failed: { age: ages.failed } };
+  const { age, sparedUntil = 0 } = ruleOf(queue, job.state, ofCaller);
   if (age === undefined || job.score <= sparedUntil) return undefined;
   if (tx.now - (lastFinishBeforeGrace(tx, queue) ?? tx.now) <= UNUSUAL_GAP_MS) return undefined;
   // A jump that this process has seen is no downtime.
@@ -165,8 +166,9 @@ export function freeExpiredIds(
   tx: Transaction,
   queue: QueueState,
   added: readonly { readonly id: string | undefined }[],
+  ages: RetentionAges | undefined,
 ): void {
-  const jobs = added.flatMap(({ id }) => keptByGap(tx, queue, id) ?? []);
+  const jobs = added.flatMap(({ id }) => keptByGap(tx, queue, id, ages) ?? []);
   if (jobs.length === 0) return;
   const keyOf = ({ key, seq }: Job): string => JSON.stringify([queue.name, key, seq]);
   for (const state of FINISHED_STATES) {

@@ -1,5 +1,5 @@
-import type { QueueState, Transaction } from '../state/index.js';
-import { addAsFailed, addFlow, type NewJob } from './adding.js';
+import type { QueueState, RetentionAges, Transaction } from '../state/index.js';
+import { addAsFailed, addNodes, type NewJob } from './adding.js';
 import { keyNote, setKey } from './deduplication-keys.js';
 
 /* These adds were made in a transaction of the application, and run after its commit. Their caller has gone by then. */
@@ -13,8 +13,8 @@ export interface StoredNode {
   readonly job: NewJob & { readonly id: string };
 }
 
-export function addOrStoreAsFailed(tx: Transaction, firstQueue: QueueState, nodes: readonly StoredNode[]): void {
-  const results = addFlow(tx, firstQueue, nodes);
+export function addOrStoreAsFailed(tx: Transaction, nodes: readonly StoredNode[], ages?: RetentionAges): void {
+  const results = addNodes(tx, nodes, ages);
   for (const [index, result] of results.entries()) {
     if (!('refusal' in result)) continue;
     const { queue, job } = nodes[index] as StoredNode;
@@ -31,7 +31,7 @@ export function addOrStoreAsFailed(tx: Transaction, firstQueue: QueueState, node
 export function addOnce(tx: Transaction, queue: QueueState, nodes: readonly StoredNode[], token: string): boolean {
   const key = `mmmq/${token}`;
   if (keyNote(tx, queue, key) !== undefined) return false;
-  addOrStoreAsFailed(tx, queue, nodes);
+  addOrStoreAsFailed(tx, nodes);
   setKey(tx, queue, key, '', tx.now + RECEIPT_MS);
   return true;
 }

@@ -18,7 +18,15 @@ export {
   TURNS,
 } from './group-index.js';
 export { groupIdOf, type JobGroup, UNGROUPED } from './job-group.js';
-export { assertWithin, DEFAULT_LIMITS, HIGHEST_LIMITS, isJobLimitError, type QueueLimits } from './limits.js';
+export {
+  assertWithin,
+  DEFAULT_LIMITS,
+  HIGHEST_LIMITS,
+  isJobLimitError,
+  type ClientLimits,
+  type QueueLimits,
+  type RetentionAges,
+} from './limits.js';
 export {
   type Cancellation,
   DETAIL_TEXTS,

@@ -16,6 +16,15 @@ export interface QueueLimits {
   readonly maxFlowDepth: number;
 }
 
+/** The `age` of a connection's `removeOnComplete` and `removeOnFail`, in seconds. */
+export type RetentionAges = Readonly<Partial<Record<'completed' | 'failed', number | undefined>>>;
+
+/** What a client's calls may do. A server ignores a field that it does not know. */
+export interface ClientLimits extends QueueLimits {
+  /** Set if the connection removes finished jobs. Its adds then replace no job that it would keep. Since 0.8.0. */
+  readonly ages?: RetentionAges | undefined;
+}
+
 export const DEFAULT_LIMITS: QueueLimits = {
   maxDataBytes: 8 * 1024 * 1024,
   maxJobs: 10_000_000,

@@ -1,6 +1,6 @@
 import { ErrorCode, InvalidValueError, MmmqError } from '../../../../foundation/core/index.js';
 import { type Allowance, heapBytesOfTexts, NoRoomError } from './allowance.js';
-import { assertWithin, type QueueLimits } from './limits.js';
+import { assertWithin, type ClientLimits } from './limits.js';
 import { type Json, type Lock, MetadataRow, QUEUE_OWNER, type Row, type Text, textOf } from './rows.js';
 import type { DatabaseRules, QueueState, RuleState } from './rule-state.js';
 import { StoreState } from './store-state.js';
@@ -87,7 +87,7 @@ export interface Locks {
 
 /** What an operation needs besides the state. */
 export interface OperationContext {
-  readonly limits: QueueLimits;
+  readonly limits: ClientLimits;
   readonly locks: Locks;
   readonly allowance?: Allowance | undefined;
   /** Replaces {@link STEP_BYTES} in tests. */
@@ -134,7 +134,7 @@ export class Transaction {
     throw new TypeError('a rule that needs all rows has run on a partial state');
   }
 
-  get limits(): QueueLimits {
+  get limits(): ClientLimits {
     return this.context.limits;
   }
 
