@@ -6,5 +6,6 @@ import { pathToFileURL } from 'node:url';
  */
 export function environmentFor(root: string): Record<string, string> {
   const register = pathToFileURL(`${import.meta.dirname}/register.mjs`).href;
-  return { MMMQ_TEST_ROOT: root, NODE_OPTIONS: `--import=${register}` };
+  // A broker that the program starts would take a name with the prefix `MMMQ_` for an unknown setting.
+  return { COMPARED_MMMQ_ROOT: root, NODE_OPTIONS: `--import=${register}` };
 }

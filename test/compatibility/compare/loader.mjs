@@ -10,7 +10,7 @@ const { exports } = JSON.parse(await readFile(new URL('../../../package.json', i
 const NOT_FOUND = 'ERR_MODULE_NOT_FOUND';
 
 export async function resolve(specifier, context, next) {
-  const root = process.env.MMMQ_TEST_ROOT;
+  const root = process.env.COMPARED_MMMQ_ROOT;
   const isSource =
     specifier.startsWith('.') &&
     URL.canParse(specifier, context.parentURL) &&
