@@ -66,7 +66,7 @@ describe.each(['a directory', 'PostgreSQL'])('adds after a gap and a deploy, bef
   const ageOf = (hours: number) => ({ removeOnComplete: { age: hours * 3_600 } });
 
   /** @returns the adds that have replaced their job of Friday, which 0.7.0 ran with an age of one hour */
-  async function replacedOn(root: string, retention: object): Promise<string[]> {
+  async function replacedOn(root: string, retention: object, otherRoot = root): Promise<string[]> {
     const cwd = await newDirectory();
     const store =
       kind === 'PostgreSQL'
@@ -77,7 +77,7 @@ describe.each(['a directory', 'PostgreSQL'])('adds after a gap and a deploy, bef
     const { root: released } = await releasedSource('9de22889');
     const friday = start({ root: released, step: 'run', retention: ageOf(1), agoMs: HOURS_AGO.friday * HOUR_MS });
     expect(await friday.ended()).toMatchObject({ code: 0 });
-    const today = start({ root, step: 'addAgain', retention });
+    const today = start({ root, otherRoot, step: 'addAgain', retention });
     const [, waiting] = await today.printed(/waiting: (.*)\n/);
     expect(await today.ended()).toMatchObject({ code: 0 });
     return JSON.parse(waiting);
@@ -88,8 +88,12 @@ describe.each(['a directory', 'PostgreSQL'])('adds after a gap and a deploy, bef
     expect(await replacedOn(resolve('dist'), ageOf(720))).toEqual([]);
   });
 
-  it('replace no job if a count has taken the place of the age', async () => {
-    expect(await replacedOn(resolve('dist'), { removeOnComplete: { count: 100 } })).toEqual([]);
+  it('replace no job from a process of that release either', async () => {
+    expect(await replacedOn(resolve('dist'), ageOf(720), (await releasedSource('9de22889')).root)).toEqual([]);
+  });
+
+  it.each([{ count: 100 }, false])('replace no job if %j has taken the place of the age', async (removeOnComplete) => {
+    expect(await replacedOn(resolve('dist'), { removeOnComplete })).toEqual([]);
   });
 
   it.each([

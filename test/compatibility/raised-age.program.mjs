@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 
 const settings = JSON.parse(process.env.SETTINGS);
-const { root, store, step, retention, agoMs = 0 } = settings;
+const { root, otherRoot = root, store, step, retention, agoMs = 0 } = settings;
 // This comes before the imports, because a process that starts on that day sees no jump of the clock.
 const realNow = Date.now;
 Date.now = () => realNow() - agoMs;
@@ -25,7 +25,10 @@ const ADDS = {
   },
   // This process owns a directory, so the other one sends its add here.
   async otherProcess() {
-    const env = { ...process.env, SETTINGS: JSON.stringify({ ...settings, step: 'addAsOtherProcess' }) };
+    const env = {
+      ...process.env,
+      SETTINGS: JSON.stringify({ ...settings, root: otherRoot, step: 'addAsOtherProcess' }),
+    };
     await promisify(execFile)(process.execPath, [import.meta.filename], { env });
   },
   ...(store.postgres && {

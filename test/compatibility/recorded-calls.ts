@@ -36,6 +36,9 @@ const parsed = ({ request, response }: Recorded) => ({
 /** A worker tries this operation of 0.6.0 by itself, and must go on when an older server rejects it. */
 const OPTIONAL_OPERATION = 'listRetained';
 
+/** Every release drops a limit that it does not know. This one of 0.8.0 concerns nothing that a release does. */
+const IGNORED_FIELD = 'calls: ages';
+
 /** A release runs no call of a request with an unknown operation, and names the calls that are at fault. */
 function rejectionOf({ calls = [] }: Request) {
   const error = { code: 'MMMQ_INVALID_VALUE', message: 'the server does not know the operation' };
@@ -57,7 +60,7 @@ export function recordedServer(exchanges: readonly Recorded[], others: readonly 
   const unknown: string[] = [];
   const respond = (body: string): string => {
     const request = JSON.parse(body) as Request;
-    unknown.push(...fieldsOf(request).filter((field) => !knownFields.has(field)));
+    unknown.push(...fieldsOf(request).filter((field) => !knownFields.has(field) && field !== IGNORED_FIELD));
     const rejection = rejectionOf(request);
     if (rejection !== undefined) return JSON.stringify({ ...recorded[0]?.response, ...rejection });
     // How calls are grouped into requests depends on timing, so each is looked up alone.

@@ -14,6 +14,7 @@ import { brokerApplication } from '../support/broker-application.js';
 import { MemoryEngine } from '../support/memory-engine.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { untilTrue } from '../support/until.js';
+import { finishOf, newJob, TAKER } from './support/store-fixture.js';
 
 const newDirectory = temporaryDirectories();
 const open: { close(): Promise<unknown> }[] = [];
@@ -55,6 +56,19 @@ describe('the plain routes', () => {
       env: { PATH: process.env.PATH },
     });
     expect(stdout).toMatch(/"state":"completed".*"data":\{"user":7\},"result":"sent"\}$/);
+  });
+
+  it('replace a job that is past its age after a gap', async () => {
+    const { app, add, send } = await start();
+    const queues = app.get(BrokerQueues);
+    const call = (await queues.queues()).client({ limits: await queues.limits() });
+    await call('addJobs', 'bull:mail', [newJob('welcome', '1', { id: 'daily' })]);
+    await call('take', 'bull:mail', TAKER);
+    await call('complete', 'bull:mail', { ...finishOf('daily', true), finishedOn: Date.now() - 3 * 86_400_000 }, '1');
+    await call('setRetention', 'bull:mail', { completed: { age: 3_600 }, failed: {} });
+    expect(await send('mail/jobs/daily')).toMatchObject({ state: 'completed' });
+    await add({ jobId: 'daily' });
+    expect(await send('mail/jobs/daily')).toMatchObject({ state: 'waiting' });
   });
 
   it('accept exactly the fields of the OpenAPI document', async () => {

@@ -136,7 +136,8 @@ export class QueueEndpoint implements OnApplicationBootstrap, OnModuleDestroy {
       const queues = await this.brokerQueues.queues();
       // A plain worker outlives the broker, so its locks must survive a restart.
       const allowance = store.allowancesOf(memory);
-      const client = queues.client({ limits: await this.brokerQueues.limits(), isRemote: true, allowance });
+      const limits = { ...(await this.brokerQueues.limits()), ages: store.ANY_AGE };
+      const client = queues.client({ limits, isRemote: true, allowance });
       // A take that began again would lose its job.
       const call = action === 'take' ? store.waitingForRoom(client, memory, signal) : client;
       const wait = (timeoutMs: number, endsWithWork: boolean): Promise<void> => {

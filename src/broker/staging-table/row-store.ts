@@ -77,9 +77,9 @@ export class RowStore {
   /** The sizes were checked before the commit, perhaps with higher limits. Full queues make a row wait. */
   async #client(): Promise<QueueCall> {
     if (this.#jobs !== undefined) return this.#jobs;
-    const { HIGHEST_LIMITS } = await import('../../jobs/queues/model/index.js');
+    const { ANY_AGE, HIGHEST_LIMITS } = await import('../../jobs/queues/model/index.js');
     const { maxJobs, maxQueues } = await this.queues.limits();
     const access = await this.queues.queues();
-    return (this.#jobs ??= access.client({ limits: { ...HIGHEST_LIMITS, maxJobs, maxQueues } }));
+    return (this.#jobs ??= access.client({ limits: { ...HIGHEST_LIMITS, maxJobs, maxQueues, ages: ANY_AGE } }));
   }
 }

@@ -146,6 +146,8 @@ export interface ConnectionSettings {
   readonly location: Location;
   readonly limits: QueueLimits;
   readonly retention: Retention;
+  /** Whether either option is set, even to `false`. A process that only adds jobs may leave them to the workers. */
+  readonly hasRetention: boolean;
   readonly currentTransaction?: CurrentTransaction | undefined;
   readonly caller?: CallerOptions | undefined;
 }
@@ -220,6 +222,7 @@ export function connectionSettings(given: unknown, origin: string): ConnectionSe
       removeOnComplete: keptOf('removeOnComplete', options.removeOnComplete, rules),
       removeOnFail: keptOf('removeOnFail', options.removeOnFail, rules),
     },
+    hasRetention: (options.removeOnComplete ?? options.removeOnFail ?? null) !== null,
   };
 }
 

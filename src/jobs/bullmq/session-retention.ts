@@ -1,6 +1,7 @@
 import type { WorkerOptions } from 'bullmq';
 import { endsWithin, inBackground } from '../../foundation/common/async/index.js';
 import {
+  ANY_AGE,
   clockDoubtMs,
   FINISHED_STATES,
   type KeepRule,
@@ -47,10 +48,9 @@ export class SessionRetention {
     if (worker === undefined || (removeOnComplete.age ?? removeOnFail.age) === undefined) this.#history = {};
   }
 
-  /** A connection without a rule may only add jobs. Its adds follow the rule that the workers have stored. */
-  get ages(): RetentionAges | undefined {
+  get ages(): RetentionAges {
     const { completed, failed } = this.#rules;
-    return [completed, failed].some(removesJobs) ? { completed: completed.age, failed: failed.age } : undefined;
+    return this.settings.hasRetention ? { completed: completed.age, failed: failed.age } : ANY_AGE;
   }
 
   start(store: object): void {

@@ -13,6 +13,7 @@ import {
   type ReadLimits,
 } from '../../../src/foundation/core/index.js';
 import {
+  ANY_AGE,
   DEFAULT_LIMITS,
   type Finish,
   type NewJob,
@@ -65,7 +66,7 @@ export class TestStore {
       this.heldBy.push(error);
       if (isHasty) setImmediate(() => this.#retryNow());
     };
-    this.call = store.client({ limits: DEFAULT_LIMITS });
+    this.call = store.client({ limits: { ...DEFAULT_LIMITS, ages: ANY_AGE } });
     this.work = store.client({ limits: DEFAULT_LIMITS, storageRetry: { signal: this.#end, onError } });
   }
 

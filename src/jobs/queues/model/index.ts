@@ -107,6 +107,7 @@ export {
   type Change,
   ChangeSet,
   type DatabaseRules,
+  ANY_AGE,
   DEFAULT_LIMITS,
   type Deferred,
   DETAIL_TEXTS,

@@ -1,4 +1,4 @@
-export { NoRoomError } from '../model/index.js';
+export { ANY_AGE, NoRoomError } from '../model/index.js';
 export { storedNodes } from './argument-checks.js';
 export { allowancesOf, runWithin, waitingForRoom } from './budgeted-calls.js';
 export { serveFrames, serveSocket } from './frame-server.js';

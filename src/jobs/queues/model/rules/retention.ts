@@ -150,7 +150,7 @@ function keptByGap(tx: Transaction, queue: QueueState, id: string | undefined, a
   if (job?.state !== 'completed' && job?.state !== 'failed') return undefined;
   // Nothing is swept under fake timers, so nothing is held back either.
   if (areTimersFake()) return undefined;
-  const ofCaller = ages && { completed: { age: ages.completed }, failed: { age: ages.failed } };
+  const ofCaller = { completed: { age: ages?.completed }, failed: { age: ages?.failed } };
   const { age, sparedUntil = 0 } = ruleOf(queue, job.state, ofCaller);
   if (age === undefined || job.score <= sparedUntil) return undefined;
   if (tx.now - (lastFinishBeforeGrace(tx, queue) ?? tx.now) <= UNUSUAL_GAP_MS) return undefined;

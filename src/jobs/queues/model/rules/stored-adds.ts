@@ -13,7 +13,11 @@ export interface StoredNode {
   readonly job: NewJob & { readonly id: string };
 }
 
-export function addOrStoreAsFailed(tx: Transaction, nodes: readonly StoredNode[], ages?: RetentionAges): void {
+export function addOrStoreAsFailed(
+  tx: Transaction,
+  nodes: readonly StoredNode[],
+  ages: RetentionAges | undefined,
+): void {
   const results = addNodes(tx, nodes, ages);
   for (const [index, result] of results.entries()) {
     if (!('refusal' in result)) continue;
@@ -31,7 +35,7 @@ export function addOrStoreAsFailed(tx: Transaction, nodes: readonly StoredNode[]
 export function addOnce(tx: Transaction, queue: QueueState, nodes: readonly StoredNode[], token: string): boolean {
   const key = `mmmq/${token}`;
   if (keyNote(tx, queue, key) !== undefined) return false;
-  addOrStoreAsFailed(tx, nodes);
+  addOrStoreAsFailed(tx, nodes, tx.limits.ages);
   setKey(tx, queue, key, '', tx.now + RECEIPT_MS);
   return true;
 }

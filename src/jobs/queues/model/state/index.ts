@@ -19,6 +19,7 @@ export {
 } from './group-index.js';
 export { groupIdOf, type JobGroup, UNGROUPED } from './job-group.js';
 export {
+  ANY_AGE,
   assertWithin,
   DEFAULT_LIMITS,
   HIGHEST_LIMITS,

@@ -21,9 +21,12 @@ export type RetentionAges = Readonly<Partial<Record<'completed' | 'failed', numb
 
 /** What a client's calls may do. A server ignores a field that it does not know. */
 export interface ClientLimits extends QueueLimits {
-  /** Set if the connection removes finished jobs. Its adds then replace no job that it would keep. Since 0.8.0. */
+  /** An add replaces a finished job only if that is also past this age. Without it, as on 0.7.0, it replaces none. */
   readonly ages?: RetentionAges | undefined;
 }
+
+/** For a client without retention options. Only the rule that the workers have stored decides for its adds. */
+export const ANY_AGE: RetentionAges = { completed: 0, failed: 0 };
 
 export const DEFAULT_LIMITS: QueueLimits = {
   maxDataBytes: 8 * 1024 * 1024,
