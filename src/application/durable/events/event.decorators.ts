@@ -32,7 +32,7 @@ export interface DurableOnEventOptions<Args extends readonly unknown[] = any[]> 
 export interface DurableEventsHandlerOptions<Event = unknown> extends DurableOnEventOptions<[Event]>, ScopeOptions {}
 
 /** The two stay apart, because an application's interface may extend the first with a `backoff` of its own. */
-type AllOnEventOptions = DurableOnEventOptions & EventHandlerOptions;
+type AllOnEventOptions = DurableOnEventOptions<never> & EventHandlerOptions;
 
 /** @internal */
 export interface EventDeclaration extends HandlerDeclaration {
@@ -67,7 +67,7 @@ const CIRCULAR_IMPORT = 'a circular import can make one undefined';
  */
 export function DurableOnEvent(
   event: string | symbol | readonly (string | symbol)[],
-  options: AllOnEventOptions,
+  options: DurableOnEventOptions & EventHandlerOptions,
 ): MethodDecorator {
   const decorator = '@DurableOnEvent';
   const segments = [event].flat();
@@ -135,7 +135,7 @@ export function DurableEventsHandler<EventClass extends PayloadClass>(
 function declarationOf(
   decorator: string,
   known: readonly string[],
-  options: Partial<DurableOnEventOptions<never>> & EventHandlerOptions = {},
+  options: Partial<AllOnEventOptions> = {},
 ): EventDeclaration {
   const rules = new OptionRules(decorator);
   rules.object('', options, known);
