@@ -38,10 +38,16 @@ it.each(STORES)('shows what finished jobs take on %s, while their application ru
   expect((await store.mmmq('status')).output).toMatch(shown);
 });
 
-it('reports the full disk of a directory that has only jobs', async () => {
-  const { store } = await withFinishedJobs('a directory');
-  jest.spyOn(NodeFileSystem.prototype, 'room').mockResolvedValue({ bytes: 40 * MIB, files: Infinity });
+it.each([
+  { free: 40, severity: 'warning', exitCode: 0 },
+  { free: 7, severity: 'error', exitCode: 1 },
+])('reports $free MiB free on a directory that has only jobs, and exits with $exitCode', async (expected) => {
+  const { store, node } = await withFinishedJobs('a directory');
+  jest.spyOn(NodeFileSystem.prototype, 'room').mockResolvedValue({ bytes: expected.free * MIB, files: Infinity });
   const { code, output } = await store.mmmq('status');
-  expect(output).toMatch(/nearly full, with 40 MiB free. The jobs take 2 MiB.*\n.*remove finished jobs/);
-  expect(code).toBe(1);
+  const problem = `^${expected.severity} .*nearly full, with ${expected.free} MiB free. The jobs take 2 MiB`;
+  expect(output).toMatch(new RegExp(`${problem}.*\n.*remove finished jobs`, 'm'));
+  expect(code).toBe(expected.exitCode);
+  // The application can create a topic at any time, so its own report is always an error.
+  expect((await node.call('overview')).problems).toMatchObject([{ kind: 'disk', severity: 'error' }]);
 });

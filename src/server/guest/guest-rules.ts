@@ -23,6 +23,10 @@ export class GuestRules implements GuestAccess {
     private readonly listener: GuestListener,
   ) {}
 
+  get hasTopicStore(): boolean {
+    return this.engine.isConnected;
+  }
+
   async session(): ReturnType<GuestAccess['session']> {
     const hasNoTopics = this.topicsProblem === undefined && this.engine.isEmpty;
     const hasOnlyQueues = hasNoTopics && (await this.stores.hasQueues().catch(() => false));

@@ -5,6 +5,8 @@ const MIB = 1024 * 1024;
 const WARN_BELOW_DAYS = 7;
 /** Less than one segment of the default size. */
 const MIN_FREE_BYTES = 64 * MIB;
+/** Below this, the index of jobs stops growing, and a used reserve of the default size is not refilled. */
+const MIN_FREE_BYTES_OF_JOBS = 8 * MIB;
 
 /** Neither a purge nor retention frees a journal's space. */
 const JOURNALS: Readonly<Record<string, { readonly contents: string; readonly remedy: string }>> = {
@@ -33,11 +35,15 @@ export async function journalUsages(
   return (await Promise.all(usages)).filter(({ bytes }) => bytes > 0).sort((a, b) => b.bytes - a.bytes);
 }
 
-/** Names the largest journal if it is larger than all topics together. */
+/**
+ * Names the largest journal if it is larger than all topics together.
+ * @param hasTopicStore without one, only a lack of space for jobs is an error. Scripts rely on the exit code of status.
+ */
 export function diskProblems(
   disk: Overview['disk'],
   topicBytes: number,
   [largest]: readonly JournalUsage[],
+  hasTopicStore: boolean,
 ): OverviewProblem[] {
   if (disk === null) return [];
   const journal = largest !== undefined && largest.bytes >= Math.max(topicBytes, MIB) ? largest : undefined;
@@ -47,13 +53,14 @@ export function diskProblems(
   if (disk.freeBytes < MIN_FREE_BYTES) {
     const more = cause ?? (topicBytes > 0 ? 'Add space, purge a topic or set a retention policy' : 'Add space');
     const message = `The disk is full or nearly full, with ${mib(disk.freeBytes)} free. ${more}`;
-    return [{ kind: 'disk', severity: 'error', message, advice }];
+    const isError = hasTopicStore || disk.freeBytes < MIN_FREE_BYTES_OF_JOBS;
+    return [{ kind: 'disk', severity: isError ? 'error' : 'warning', message, advice }];
   }
   const { daysLeft = Infinity } = disk;
   if (daysLeft >= WARN_BELOW_DAYS) return [];
   const time = daysLeft < 1 ? 'less than a day' : `${daysLeft} days`;
   const message = `At the current growth, the disk is full in ${time}${cause === undefined ? '' : `. ${cause}`}`;
-  return [{ kind: 'disk', severity: daysLeft < 1 ? 'error' : 'warning', message, advice }];
+  return [{ kind: 'disk', severity: hasTopicStore && daysLeft < 1 ? 'error' : 'warning', message, advice }];
 }
 
 function mib(bytes: number): string {

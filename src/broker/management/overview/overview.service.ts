@@ -57,8 +57,13 @@ export class OverviewService implements OnApplicationBootstrap {
   /**
    * @param otherProblems passed in, because the schedules and the job queues depend on this folder
    * @param runningMethods the listeners of the cron methods that are running. Their waiting times are no backlog.
+   * @param hasTopicStore false if a tool looks at a directory with only jobs
    */
-  async get(otherProblems: readonly OverviewProblem[] = [], runningMethods: readonly string[] = []): Promise<Overview> {
+  async get(
+    otherProblems: readonly OverviewProblem[] = [],
+    runningMethods: readonly string[] = [],
+    hasTopicStore: boolean = true,
+  ): Promise<Overview> {
     const free = this.engine.freeBytes();
     const [views, storageProblems, freeBytes, nodes, unresponsive, rejections, journals] = await Promise.all([
       this.dispatchers.all(),
@@ -92,7 +97,7 @@ export class OverviewService implements OnApplicationBootstrap {
         severity: 'error',
         message,
       })),
-      ...diskProblems(disk, totals.bytes, journals),
+      ...diskProblems(disk, totals.bytes, journals, hasTopicStore),
       ...(await this.lostNodeProblems()),
       ...unresponsive.map(unresponsiveProblem),
       ...(await this.absentProblems(views, unresponsive)),

@@ -40,6 +40,7 @@ export class BrokerController extends AdminController {
           ? await overview.get(
               [...schedules.problems(), ...(await handlers.problems()), ...problems],
               schedules.runningMethods(),
+              endpoint.guest?.hasTopicStore,
             )
           : withoutTopics(topicsProblem, problems);
       const completed = found.problems.map(({ message, advice, ...rest }) => {
