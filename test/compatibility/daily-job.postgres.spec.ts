@@ -62,11 +62,20 @@ describe('a short process that adds the same job id after a gap', () => {
   });
 });
 
-describe.each(['a directory', 'PostgreSQL'])('adds after a gap and a deploy, before a worker starts, on %s', (kind) => {
+describe.each(['a directory', 'PostgreSQL'])('adds after a gap, in a process without a worker, on %s', (kind) => {
   const ageOf = (hours: number) => ({ removeOnComplete: { age: hours * 3_600 } });
 
-  /** @returns the adds that have replaced their job of Friday, which 0.7.0 ran with an age of one hour */
-  async function replacedOn(root: string, retention: object, otherRoot = root): Promise<string[]> {
+  const everyAdd = ['flow', 'otherProcess', 'plain', ...(kind === 'PostgreSQL' ? ['transaction'] : [])];
+
+  /**
+   * @param worker the settings of a worker that starts and stops before the adds
+   * @returns the adds that have replaced their job of Friday, which ran with an age of one hour
+   */
+  async function replacedOn(
+    root: string,
+    retention: object,
+    { otherRoot = root, fridayRelease = '9de22889', worker = undefined } = {},
+  ): Promise<string[]> {
     const cwd = await newDirectory();
     const store =
       kind === 'PostgreSQL'
@@ -74,9 +83,10 @@ describe.each(['a directory', 'PostgreSQL'])('adds after a gap and a deploy, bef
         : { dir: './data' };
     const start = (settings: object) =>
       run(RAISED_AGE, { cwd, env: { SETTINGS: JSON.stringify({ store, ...settings }) } });
-    const { root: released } = await releasedSource('9de22889');
+    const { root: released } = await releasedSource(fridayRelease);
     const friday = start({ root: released, step: 'run', retention: ageOf(1), agoMs: HOURS_AGO.friday * HOUR_MS });
     expect(await friday.ended()).toMatchObject({ code: 0 });
+    if (worker) expect(await start({ root, step: 'startWorker', ...worker }).ended()).toMatchObject({ code: 0 });
     const today = start({ root, otherRoot, step: 'addAgain', retention });
     const [, waiting] = await today.printed(/waiting: (.*)\n/);
     expect(await today.ended()).toMatchObject({ code: 0 });
@@ -89,18 +99,27 @@ describe.each(['a directory', 'PostgreSQL'])('adds after a gap and a deploy, bef
   });
 
   it('replace no job from a process of that release either', async () => {
-    expect(await replacedOn(resolve('dist'), ageOf(720), (await releasedSource('9de22889')).root)).toEqual([]);
+    const { root: otherRoot } = await releasedSource('9de22889');
+    expect(await replacedOn(resolve('dist'), ageOf(720), { otherRoot })).toEqual([]);
   });
 
   it.each([{ count: 100 }, false])('replace no job if %j has taken the place of the age', async (removeOnComplete) => {
     expect(await replacedOn(resolve('dist'), { removeOnComplete })).toEqual([]);
   });
 
-  it.each([
-    ['both ages have passed', ageOf(48)],
-    ['only the workers have the option', {}],
-  ])('replace every job if %s', async (_case, retention) => {
-    const adds = ['flow', 'otherProcess', 'plain', ...(kind === 'PostgreSQL' ? ['transaction'] : [])];
-    expect(await replacedOn(resolve('dist'), retention)).toEqual(adds);
+  it('replace no job if a deploy has removed the options, as on release 9de22889', async () => {
+    expect(await replacedOn((await releasedSource('9de22889')).root, {})).toEqual([]);
+    expect(await replacedOn(resolve('dist'), {})).toEqual([]);
+  });
+
+  it('replace every job if both ages have passed', async () => {
+    expect(await replacedOn(resolve('dist'), ageOf(48))).toEqual(everyAdd);
+  });
+
+  it('replace every job if only a worker has the option and has started since, as on release f633f18a', async () => {
+    const worker = { retention: ageOf(1) };
+    const ofRelease = { fridayRelease: 'f633f18a', worker: { ...worker, awaitsSweep: true } };
+    expect(await replacedOn((await releasedSource('f633f18a')).root, {}, ofRelease)).toEqual(everyAdd);
+    expect(await replacedOn(resolve('dist'), {}, { worker })).toEqual(everyAdd);
   });
 });

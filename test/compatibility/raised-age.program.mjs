@@ -1,4 +1,4 @@
-// Adds old job ids before any worker has stored the connection's `age`. It must run unchanged on every later version.
+// Adds old job ids after a gap, in a process without a worker. It must run unchanged on every later version.
 import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -50,6 +50,13 @@ const STEPS = {
       const job = await ADDS.plain(jobId);
       while (!(await job.isCompleted())) await sleep(10);
     }
+    await worker.close();
+  },
+  async startWorker() {
+    const worker = new Worker('daily', async () => {}, { connection });
+    await worker.waitUntilReady();
+    // The first sweep of a process comes a second after its start. After a gap, it may remove nothing.
+    while (settings.awaitsSweep && (await queue.getCompletedCount()) > 0) await sleep(10);
     await worker.close();
   },
   async addAgain() {

@@ -1,10 +1,12 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { ErrorCode, MmmqError } from '../../src/foundation/core/index.js';
+import { ANY_AGE, DEFAULT_LIMITS } from '../../src/jobs/queues/model/index.js';
 import { Gate } from '../support/gate.js';
 import { finishOf, newJob, QUEUE, ScriptedLog, TAKER, TestStore } from './support/store-fixture.js';
 import { TinyIndex } from './support/tiny-index.js';
 
 const GAP_MS = 3 * 86_400_000;
+const RULES = { completed: { age: 3_600 }, failed: {} };
 const OWN_OPTION = { removeOnComplete: false };
 
 const opened: TestStore[] = [];
@@ -20,11 +22,11 @@ describe.each(['in memory', 'in an index'])('an add after a gap and a restart, w
   async function afterGap(jobs = [jobOf('plain'), jobOf('own', OWN_OPTION)]) {
     const log = new ScriptedLog();
     const earlier = await TestStore.open(log);
+    await earlier.call('setRetention', QUEUE, RULES);
     for (const id of await earlier.call('addJobs', QUEUE, jobs)) {
       await earlier.work('take', QUEUE, TAKER);
       await earlier.work('complete', QUEUE, { ...finishOf(id, true), finishedOn: Date.now() - GAP_MS }, '1');
     }
-    await earlier.call('setRetention', QUEUE, { completed: { age: 3_600 }, failed: {} });
     await earlier.close();
     const store = await TestStore.open(log, false, {
       index: place === 'in an index' ? new TinyIndex(1).options : undefined,
@@ -44,6 +46,27 @@ describe.each(['in memory', 'in an index'])('an add after a gap and a restart, w
     const { add, states } = await afterGap();
     expect(await add('plain', 'own', 'plain')).toEqual(['plain', 'own', 'plain']);
     expect(await states('plain', 'own')).toEqual(['waiting', 'completed']);
+  });
+
+  it('follows a rule that may have ended only after a worker has confirmed it', async () => {
+    const { store, states } = await afterGap();
+    const call = store.store.client({ limits: { ...DEFAULT_LIMITS, ages: { ...ANY_AGE, needsWorker: true } } });
+    await call('addJobs', QUEUE, [jobOf('plain')]);
+    expect(await states('plain')).toEqual(['completed']);
+    await store.call('setRetention', QUEUE, RULES);
+    await call('addJobs', QUEUE, [jobOf('plain')]);
+    expect(await states('plain')).toEqual(['waiting']);
+  });
+
+  it('follows a stricter rule of a deploy, after a worker with a clock ahead has confirmed the old one', async () => {
+    const { store, add, states } = await afterGap();
+    const setAge = (age: number, since: number) =>
+      store.call('setRetention', QUEUE, { completed: { age, since }, failed: {} });
+    await setAge(30 * 86_400, Date.now() - GAP_MS);
+    await setAge(30 * 86_400, Date.now() + GAP_MS);
+    await setAge(3_600, Date.now());
+    await add('plain');
+    expect(await states('plain')).toEqual(['waiting']);
   });
 
   it('reads large bodies in several parts', async () => {

@@ -50,7 +50,9 @@ export class SessionRetention {
 
   get ages(): RetentionAges {
     const { completed, failed } = this.#rules;
-    return this.settings.hasRetention ? { completed: completed.age, failed: failed.age } : ANY_AGE;
+    if (this.settings.hasRetention) return { completed: completed.age, failed: failed.age };
+    // A broker applies the stored rule by itself, whatever its clients have deployed.
+    return 'url' in this.settings.location ? ANY_AGE : { ...ANY_AGE, needsWorker: true };
   }
 
   start(store: object): void {

@@ -30,6 +30,8 @@ export type RetentionRule = {
   /** When the worker started. In a stored rule, that is the newest worker that has changed it. */
   readonly since?: number | undefined;
 };
+/** `confirmedAt` is when a worker has last stored the rule's age during a long gap. */
+type StoredRule = RetentionRule & { readonly confirmedAt?: number | undefined };
 export type RetentionRules = Readonly<Record<Finished, RetentionRule>>;
 
 /** The completed or the failed jobs of a queue that has a rule for them. */
@@ -61,13 +63,13 @@ export function removesJobs({ count, age }: RetentionRule): boolean {
   return (count ?? age) !== undefined;
 }
 
-function storedRuleOf(queue: QueueState, state: Finished): RetentionRule {
-  return queue.note<RetentionRule>(RETENTION, state)?.value ?? {};
+function storedRuleOf(queue: QueueState, state: Finished): StoredRule {
+  return queue.note<StoredRule>(RETENTION, state)?.value ?? {};
 }
 
 /**
- * Writes only what has changed. Jobs that have been spared stay so. An older worker can only relax the rule: either a
- * deploy is about to replace it, or the newer worker has been rolled back.
+ * Writes only what has changed, except in a long gap. Jobs that have been spared stay so. An older worker can only
+ * relax the rule: either a deploy is about to replace it, or the newer worker has been rolled back.
  */
 export function setRetention(tx: Transaction, queue: QueueState, rules: RetentionRules): void {
   for (const state of FINISHED_STATES) {
@@ -75,13 +77,16 @@ export function setRetention(tx: Transaction, queue: QueueState, rules: Retentio
     const isOlder = (rules[state].since ?? 0) < (stored.since ?? 0);
     const { count, age, since } = isOlder ? ruleOf(queue, state, rules) : rules[state];
     const sparedUntil = Math.max(stored.sparedUntil ?? 0, rules[state].sparedUntil ?? 0) || undefined;
-    if (count !== stored.count || age !== stored.age || sparedUntil !== stored.sparedUntil)
-      tx.putNote(queue, RETENTION, state, { value: { count, age, sparedUntil, since } });
+    const hasChanged = count !== stored.count || age !== stored.age || sparedUntil !== stored.sparedUntil;
+    const confirmedAt = age !== undefined && isInGap(tx, queue) ? tx.now : undefined;
+    // A confirmation keeps `since`. If the clock is ahead, every later worker would otherwise count as an older one.
+    const value = hasChanged ? { count, age, sparedUntil, since, confirmedAt } : { ...stored, confirmedAt };
+    if (hasChanged || confirmedAt !== undefined) tx.putNote(queue, RETENTION, state, { value });
   }
 }
 
 /** The stored rule may be from before a deploy, so a caller with rules of its own removes only what both remove. */
-function ruleOf(queue: QueueState, state: Finished, ofCaller: RetentionRules | undefined): RetentionRule {
+function ruleOf(queue: QueueState, state: Finished, ofCaller: RetentionRules | undefined): StoredRule {
   const stored = storedRuleOf(queue, state);
   if (ofCaller === undefined) return stored;
   const { count, age } = ofCaller[state];
@@ -105,6 +110,10 @@ function exceedsCount(list: QueueState['lists'][Finished], count: number = Infin
 function lastFinishBeforeGrace(tx: Transaction, { lists }: QueueState): number | undefined {
   const last = FINISHED_STATES.flatMap((state) => lists[state].before(endOf(tx.now - GAP_GRACE_MS), 1));
   return last.length === 0 ? undefined : Math.max(...last.map(({ score }) => score));
+}
+
+function isInGap(tx: Transaction, queue: QueueState): boolean {
+  return tx.now - (lastFinishBeforeGrace(tx, queue) ?? tx.now) > UNUSUAL_GAP_MS;
 }
 
 /** The next jobs that exceed the rule's age or count. */
@@ -151,9 +160,9 @@ function keptByGap(tx: Transaction, queue: QueueState, id: string | undefined, a
   // Nothing is swept under fake timers, so nothing is held back either.
   if (areTimersFake()) return undefined;
   const ofCaller = { completed: { age: ages?.completed }, failed: { age: ages?.failed } };
-  const { age, sparedUntil = 0 } = ruleOf(queue, job.state, ofCaller);
-  if (age === undefined || job.score <= sparedUntil) return undefined;
-  if (tx.now - (lastFinishBeforeGrace(tx, queue) ?? tx.now) <= UNUSUAL_GAP_MS) return undefined;
+  const { age, sparedUntil = 0, confirmedAt = 0 } = ruleOf(queue, job.state, ofCaller);
+  if (age === undefined || job.score <= sparedUntil || !isInGap(tx, queue)) return undefined;
+  if (ages?.needsWorker === true && confirmedAt < job.score + age * MS_PER_SECOND) return undefined;
   // A jump that this process has seen is no downtime.
   return job.score <= tx.now - clockDoubtMs(age) - age * MS_PER_SECOND ? job : undefined;
 }

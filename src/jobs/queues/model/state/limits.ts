@@ -17,7 +17,12 @@ export interface QueueLimits {
 }
 
 /** The `age` of a connection's `removeOnComplete` and `removeOnFail`, in seconds. */
-export type RetentionAges = Readonly<Partial<Record<'completed' | 'failed', number | undefined>>>;
+export interface RetentionAges {
+  readonly completed?: number | undefined;
+  readonly failed?: number | undefined;
+  /** The stored rule may have ended with a deploy. So a worker must have confirmed it since the job expired. */
+  readonly needsWorker?: boolean | undefined;
+}
 
 /** What a client's calls may do. A server ignores a field that it does not know. */
 export interface ClientLimits extends QueueLimits {
@@ -25,7 +30,7 @@ export interface ClientLimits extends QueueLimits {
   readonly ages?: RetentionAges | undefined;
 }
 
-/** For a client without retention options. Only the rule that the workers have stored decides for its adds. */
+/** Only the rule that the workers have stored decides for such a client's adds. */
 export const ANY_AGE: RetentionAges = { completed: 0, failed: 0 };
 
 export const DEFAULT_LIMITS: QueueLimits = {
