@@ -3,6 +3,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { tableTransaction, withTransaction } from '../../src/index.js';
 import { untilDelivered } from '../../src/application/testing/index.js';
+import { BrokerQueues } from '../../src/broker/job-queues/index.js';
+import { finishOf, newJob, TAKER } from '../queues/support/store-fixture.js';
 import { Gate } from '../support/gate.js';
 import { startMariaDb } from '../support/mariadb-server.js';
 import { until, untilTrue } from '../support/until.js';
@@ -51,6 +53,19 @@ it('stores the rows of format version 1', async () => {
     ['receipt', { id: 7 }, 'prioritized'],
   ]);
   expect(log).toEqual([expect.stringContaining('a process with another store')]);
+});
+
+it('replaces a job that is past its age after a gap, as a direct add does', async () => {
+  const { source, queue, app } = await open();
+  const queues = app.get(BrokerQueues);
+  const call = (await queues.queues()).client({ limits: await queues.limits() });
+  await call('addJobs', 'bull:mail', [newJob('old', '1', { id: 'daily' })]);
+  await call('take', 'bull:mail', TAKER);
+  await call('complete', 'bull:mail', { ...finishOf('daily', true), finishedOn: Date.now() - 3 * 86_400_000 }, '1');
+  await call('setRetention', 'bull:mail', { completed: { age: 3_600 }, failed: {} });
+  await source.transaction(() => queue.add('new', {}, { jobId: 'daily' }));
+  await untilDelivered(app);
+  expect([(await queue.getJob('daily')).name, await queue.getJobState('daily')]).toEqual(['new', 'waiting']);
 });
 
 describe('a row that can never be stored', () => {
