@@ -122,4 +122,11 @@ describe.each(['a directory', 'PostgreSQL'])('adds after a gap, in a process wit
     expect(await replacedOn((await releasedSource('f633f18a')).root, {}, ofRelease)).toEqual(everyAdd);
     expect(await replacedOn(resolve('dist'), {}, { worker })).toEqual(everyAdd);
   });
+
+  it.each([{ removeOnComplete: true }, { removeOnFail: { age: 3_600 } }])(
+    'replace every job after that start with %j too',
+    async (retention) => {
+      expect(await replacedOn(resolve('dist'), retention, { worker: { retention: ageOf(1) } })).toEqual(everyAdd);
+    },
+  );
 });

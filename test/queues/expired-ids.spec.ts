@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { ErrorCode, MmmqError } from '../../src/foundation/core/index.js';
-import { ANY_AGE, DEFAULT_LIMITS } from '../../src/jobs/queues/model/index.js';
+import { DEFAULT_LIMITS } from '../../src/jobs/queues/model/index.js';
 import { Gate } from '../support/gate.js';
 import { finishOf, newJob, QUEUE, ScriptedLog, TAKER, TestStore } from './support/store-fixture.js';
 import { TinyIndex } from './support/tiny-index.js';
@@ -50,7 +50,7 @@ describe.each(['in memory', 'in an index'])('an add after a gap and a restart, w
 
   it('follows a rule that may have ended only after a worker has confirmed it', async () => {
     const { store, states } = await afterGap();
-    const call = store.store.client({ limits: { ...DEFAULT_LIMITS, ages: { ...ANY_AGE, needsWorker: true } } });
+    const call = store.store.client({ limits: DEFAULT_LIMITS });
     await call('addJobs', QUEUE, [jobOf('plain')]);
     expect(await states('plain')).toEqual(['completed']);
     await store.call('setRetention', QUEUE, RULES);

@@ -50,9 +50,9 @@ export class SessionRetention {
 
   get ages(): RetentionAges {
     const { completed, failed } = this.#rules;
-    if (this.settings.hasRetention) return { completed: completed.age, failed: failed.age };
-    // A broker applies the stored rule by itself, whatever its clients have deployed.
-    return 'url' in this.settings.location ? ANY_AGE : { ...ANY_AGE, needsWorker: true };
+    // A broker applies the stored rule by itself. Elsewhere, a deploy may have ended that rule.
+    const followsBroker = 'url' in this.settings.location && !this.settings.hasRetention;
+    return followsBroker ? ANY_AGE : { completed: completed.age, failed: failed.age };
   }
 
   start(store: object): void {

@@ -49,7 +49,7 @@ const uniqueId = textWhere((id) => /^[\w-]{8,64}$/.test(id), 'must be 8 to 64 le
 const label: Check<string> = (value) => text(value).slice(0, LABEL_MAX_LENGTH);
 const limits = pick<Record<string, unknown>>({
   ...Object.fromEntries(Object.keys(DEFAULT_LIMITS).map((name) => [name, optional(numberIn(1, Infinity))])),
-  ages: optional(pick({ completed: optional(natural), failed: optional(natural), needsWorker: optional(flag) })),
+  ages: optional(pick({ completed: optional(natural), failed: optional(natural) })),
 }) as Check<Partial<ClientLimits>>;
 const client = pick<ConnectedClient>({
   id: natural,

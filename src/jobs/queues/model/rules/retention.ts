@@ -86,7 +86,7 @@ export function setRetention(tx: Transaction, queue: QueueState, rules: Retentio
 }
 
 /** The stored rule may be from before a deploy, so a caller with rules of its own removes only what both remove. */
-function ruleOf(queue: QueueState, state: Finished, ofCaller: RetentionRules | undefined): StoredRule {
+function ruleOf(queue: QueueState, state: Finished, ofCaller: RetentionRules | undefined): RetentionRule {
   const stored = storedRuleOf(queue, state);
   if (ofCaller === undefined) return stored;
   const { count, age } = ofCaller[state];
@@ -159,10 +159,12 @@ function keptByGap(tx: Transaction, queue: QueueState, id: string | undefined, a
   if (job?.state !== 'completed' && job?.state !== 'failed') return undefined;
   // Nothing is swept under fake timers, so nothing is held back either.
   if (areTimersFake()) return undefined;
-  const ofCaller = { completed: { age: ages?.completed }, failed: { age: ages?.failed } };
-  const { age, sparedUntil = 0, confirmedAt = 0 } = ruleOf(queue, job.state, ofCaller);
-  if (age === undefined || job.score <= sparedUntil || !isInGap(tx, queue)) return undefined;
-  if (ages?.needsWorker === true && confirmedAt < job.score + age * MS_PER_SECOND) return undefined;
+  const { age: storedAge, sparedUntil = 0, confirmedAt = 0 } = storedRuleOf(queue, job.state);
+  if (storedAge === undefined || job.score <= sparedUntil || !isInGap(tx, queue)) return undefined;
+  // Unless a worker has used the rule since the job expired, it may be from before a deploy.
+  const isConfirmed = job.score + storedAge * MS_PER_SECOND <= confirmedAt;
+  const age = isConfirmed ? storedAge : laxerOf(storedAge, ages?.[job.state]);
+  if (age === undefined) return undefined;
   // A jump that this process has seen is no downtime.
   return job.score <= tx.now - clockDoubtMs(age) - age * MS_PER_SECOND ? job : undefined;
 }

@@ -17,16 +17,11 @@ export interface QueueLimits {
 }
 
 /** The `age` of a connection's `removeOnComplete` and `removeOnFail`, in seconds. */
-export interface RetentionAges {
-  readonly completed?: number | undefined;
-  readonly failed?: number | undefined;
-  /** The stored rule may have ended with a deploy. So a worker must have confirmed it since the job expired. */
-  readonly needsWorker?: boolean | undefined;
-}
+export type RetentionAges = Readonly<Partial<Record<'completed' | 'failed', number | undefined>>>;
 
 /** What a client's calls may do. A server ignores a field that it does not know. */
 export interface ClientLimits extends QueueLimits {
-  /** An add replaces a finished job only if that is also past this age. Without it, as on 0.7.0, it replaces none. */
+  /** Unless a worker has confirmed the stored rule, an add replaces only a job that is also past this age. */
   readonly ages?: RetentionAges | undefined;
 }
 
