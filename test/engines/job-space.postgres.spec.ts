@@ -1,4 +1,6 @@
 import { randomBytes } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { afterEach, expect, it, jest } from '@jest/globals';
 import { BullModule, getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
 import type { Queue } from 'bullmq';
@@ -40,9 +42,12 @@ it.each(STORES)('shows what finished jobs take on %s, while their application ru
 
 it.each([
   { free: 40, severity: 'warning', exitCode: 0 },
-  { free: 7, severity: 'error', exitCode: 1 },
+  { free: 5, severity: 'warning', exitCode: 0 },
+  { free: 9, isReserveUsed: true, severity: 'error', exitCode: 1 },
+  { free: 0, severity: 'error', exitCode: 1 },
 ])('reports $free MiB free on a directory that has only jobs, and exits with $exitCode', async (expected) => {
   const { store, node } = await withFinishedJobs('a directory');
+  if (expected.isReserveUsed) await writeFile(join(store.place, '.mmmq.reserve'), '');
   jest.spyOn(NodeFileSystem.prototype, 'room').mockResolvedValue({ bytes: expected.free * MIB, files: Infinity });
   const { code, output } = await store.mmmq('status');
   const problem = `^${expected.severity} .*nearly full, with ${expected.free} MiB free. The jobs take 2 MiB`;

@@ -62,6 +62,7 @@ export function operatedStores() {
     const place = await (isDirectory ? newDirectory() : server.createDatabase());
     const store = isDirectory ? { dir: place, reserveBytes: 0 } : { postgres: { url: place } };
     return {
+      place,
       async start(options: MmmqOptions, { imports = [], providers = [] }: ModuleMetadata = {}) {
         const guards = [{ canActivate: () => true }];
         const mmmq = MmmqModule.forRoot({ store, jobs: true, memoryInTests: false, console: { guards }, ...options });

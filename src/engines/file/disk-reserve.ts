@@ -38,6 +38,13 @@ export function mayUseReserve(topic: string): boolean {
   return isDeadLetterTopic(topic) || isInternalLog(topic);
 }
 
+/** For a tool without an engine. The owner rejects new data until it has refilled the empty file. */
+export async function isReserveUsed(fileSystem: FileSystem, rootDir: string): Promise<boolean> {
+  const size = withFile(fileSystem, join(rootDir, RESERVE_FILE_NAME), OpenMode.READING, (file) => file.size());
+  // A missing or unreadable reserve rejects nothing.
+  return (await size.catch(() => undefined)) === 0;
+}
+
 /**
  * A placeholder file in the data directory that reserves space for when the disk is full.
  *

@@ -1,4 +1,5 @@
 export { borrowedLock, ensureRootDirectory, withLockRemedy } from './directory-ownership.js';
+export { isReserveUsed } from './disk-reserve.js';
 export { FileEngine, type FileEngineOptions, MAX_FILES_IN_USE } from './file-engine.js';
 export type { FileTopicLog } from './file-topic-log.js';
 export { jobFileBytes, JOBS_INDEX_DIRECTORY } from './jobs-index.js';

@@ -23,8 +23,8 @@ export class GuestRules implements GuestAccess {
     private readonly listener: GuestListener,
   ) {}
 
-  get hasTopicStore(): boolean {
-    return this.engine.isConnected;
+  async toleratesLowSpace(): Promise<boolean> {
+    return !this.engine.isConnected && (await this.stores.isReserveUsed?.()) === false;
   }
 
   async session(): ReturnType<GuestAccess['session']> {

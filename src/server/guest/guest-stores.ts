@@ -1,6 +1,6 @@
 import type { GivenQueues } from '../../broker/job-queues/index.js';
 import { brokerSettings } from '../../broker/settings/index.js';
-import { type DirectoryEngine, directoryGuest, jobFileBytes } from '../../broker/storage/index.js';
+import { type DirectoryEngine, directoryGuest, isReserveUsed, jobFileBytes } from '../../broker/storage/index.js';
 import { NodeFileSystem } from '../../foundation/common/file-system/index.js';
 import {
   isInternalLog,
@@ -23,6 +23,8 @@ const MAX_CONNECTIONS = 4;
 export interface GuestStores extends TopicStore, GivenQueues {
   /** Set if nothing can be written. */
   readonly readOnlyReason?: string | undefined;
+  /** Only a directory has a reserve. */
+  isReserveUsed?(): Promise<boolean>;
   /** Closes all but the engine. Call it after that has closed. */
   close(): Promise<void>;
 }
@@ -55,6 +57,7 @@ async function openDirectory(dir: string, logger: QueueLogger, isCommand: boolea
       freeBytes: async () => (await fileSystem.room(dir).catch(() => undefined))?.bytes,
       jobBytes: () => jobFileBytes(dir),
     },
+    isReserveUsed: () => isReserveUsed(fileSystem, dir),
     // Queues that were removed are a problem to report.
     hasQueues: async () => (hasQueues ||= await has((name) => name === QUEUES_LOG)),
     queues: async () => jobs.queues,

@@ -5,8 +5,8 @@ const MIB = 1024 * 1024;
 const WARN_BELOW_DAYS = 7;
 /** Less than one segment of the default size. */
 const MIN_FREE_BYTES = 64 * MIB;
-/** Below this, the index of jobs stops growing, and a used reserve of the default size is not refilled. */
-const MIN_FREE_BYTES_OF_JOBS = 8 * MIB;
+/** A directory without a reserve gives no other sign of a full disk. */
+const FULL_BELOW_BYTES = MIB;
 
 /** Neither a purge nor retention frees a journal's space. */
 const JOURNALS: Readonly<Record<string, { readonly contents: string; readonly remedy: string }>> = {
@@ -37,13 +37,13 @@ export async function journalUsages(
 
 /**
  * Names the largest journal if it is larger than all topics together.
- * @param hasTopicStore without one, only a lack of space for jobs is an error. Scripts rely on the exit code of status.
+ * @param toleratesLowSpace set while jobs alone still fit. Only a full disk is then an error, which fails status.
  */
 export function diskProblems(
   disk: Overview['disk'],
   topicBytes: number,
   [largest]: readonly JournalUsage[],
-  hasTopicStore: boolean,
+  toleratesLowSpace: boolean,
 ): OverviewProblem[] {
   if (disk === null) return [];
   const journal = largest !== undefined && largest.bytes >= Math.max(topicBytes, MIB) ? largest : undefined;
@@ -53,14 +53,14 @@ export function diskProblems(
   if (disk.freeBytes < MIN_FREE_BYTES) {
     const more = cause ?? (topicBytes > 0 ? 'Add space, purge a topic or set a retention policy' : 'Add space');
     const message = `The disk is full or nearly full, with ${mib(disk.freeBytes)} free. ${more}`;
-    const isError = hasTopicStore || disk.freeBytes < MIN_FREE_BYTES_OF_JOBS;
+    const isError = !toleratesLowSpace || disk.freeBytes < FULL_BELOW_BYTES;
     return [{ kind: 'disk', severity: isError ? 'error' : 'warning', message, advice }];
   }
   const { daysLeft = Infinity } = disk;
   if (daysLeft >= WARN_BELOW_DAYS) return [];
   const time = daysLeft < 1 ? 'less than a day' : `${daysLeft} days`;
   const message = `At the current growth, the disk is full in ${time}${cause === undefined ? '' : `. ${cause}`}`;
-  return [{ kind: 'disk', severity: hasTopicStore && daysLeft < 1 ? 'error' : 'warning', message, advice }];
+  return [{ kind: 'disk', severity: !toleratesLowSpace && daysLeft < 1 ? 'error' : 'warning', message, advice }];
 }
 
 function mib(bytes: number): string {

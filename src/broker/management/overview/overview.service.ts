@@ -57,12 +57,12 @@ export class OverviewService implements OnApplicationBootstrap {
   /**
    * @param otherProblems passed in, because the schedules and the job queues depend on this folder
    * @param runningMethods the listeners of the cron methods that are running. Their waiting times are no backlog.
-   * @param hasTopicStore false if a tool looks at a directory with only jobs
+   * @param toleratesLowSpace see {@link diskProblems}
    */
   async get(
     otherProblems: readonly OverviewProblem[] = [],
     runningMethods: readonly string[] = [],
-    hasTopicStore: boolean = true,
+    toleratesLowSpace: boolean = false,
   ): Promise<Overview> {
     const free = this.engine.freeBytes();
     const [views, storageProblems, freeBytes, nodes, unresponsive, rejections, journals] = await Promise.all([
@@ -97,7 +97,7 @@ export class OverviewService implements OnApplicationBootstrap {
         severity: 'error',
         message,
       })),
-      ...diskProblems(disk, totals.bytes, journals, hasTopicStore),
+      ...diskProblems(disk, totals.bytes, journals, toleratesLowSpace),
       ...(await this.lostNodeProblems()),
       ...unresponsive.map(unresponsiveProblem),
       ...(await this.absentProblems(views, unresponsive)),

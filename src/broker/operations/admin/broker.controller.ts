@@ -40,7 +40,7 @@ export class BrokerController extends AdminController {
           ? await overview.get(
               [...schedules.problems(), ...(await handlers.problems()), ...problems],
               schedules.runningMethods(),
-              endpoint.guest?.hasTopicStore,
+              await endpoint.guest?.toleratesLowSpace(),
             )
           : withoutTopics(topicsProblem, problems);
       const completed = found.problems.map(({ message, advice, ...rest }) => {

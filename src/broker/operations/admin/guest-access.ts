@@ -9,8 +9,8 @@ export const GUEST_ACCESS = Symbol('mmmq.guest-access');
 export interface GuestAccess {
   /** Why the topics could not be read for the last request. */
   readonly topicsProblem: string | undefined;
-  /** Whether the store had topics at the last request. A directory with only jobs has none. */
-  readonly hasTopicStore: boolean;
+  /** Whether the store is a directory with only jobs, and no full disk has made it use its reserve. */
+  toleratesLowSpace(): Promise<boolean>;
   session(): Promise<Pick<Session, 'hasOnlyQueues' | 'readOnlyReason'>>;
   /**
    * Runs before each authorized request.
