@@ -123,6 +123,12 @@ describe.each(['a directory', 'PostgreSQL'])('adds after a gap, in a process wit
     expect(await replacedOn(resolve('dist'), {}, { worker })).toEqual(everyAdd);
   });
 
+  it('replace no job after that start if a deploy has raised the age, as on release 9de22889', async () => {
+    const worker = { retention: ageOf(1) };
+    expect(await replacedOn((await releasedSource('9de22889')).root, ageOf(720), { worker })).toEqual([]);
+    expect(await replacedOn(resolve('dist'), ageOf(720), { worker })).toEqual([]);
+  });
+
   it.each([{ removeOnComplete: true }, { removeOnFail: { age: 3_600 } }])(
     'replace every job after that start with %j too',
     async (retention) => {

@@ -163,7 +163,7 @@ function keptByGap(tx: Transaction, queue: QueueState, id: string | undefined, a
   if (storedAge === undefined || job.score <= sparedUntil || !isInGap(tx, queue)) return undefined;
   // Unless a worker has used the rule since the job expired, it may be from before a deploy.
   const isConfirmed = job.score + storedAge * MS_PER_SECOND <= confirmedAt;
-  const age = isConfirmed ? storedAge : laxerOf(storedAge, ages?.[job.state]);
+  const age = laxerOf(storedAge, ages?.[job.state] ?? (isConfirmed ? storedAge : undefined));
   if (age === undefined) return undefined;
   // A jump that this process has seen is no downtime.
   return job.score <= tx.now - clockDoubtMs(age) - age * MS_PER_SECOND ? job : undefined;

@@ -21,7 +21,7 @@ export type RetentionAges = Readonly<Partial<Record<'completed' | 'failed', numb
 
 /** What a client's calls may do. A server ignores a field that it does not know. */
 export interface ClientLimits extends QueueLimits {
-  /** Unless a worker has confirmed the stored rule, an add replaces only a job that is also past this age. */
+  /** An add replaces only a job that is also past this age. Without one, a worker must confirm the stored rule. */
   readonly ages?: RetentionAges | undefined;
 }
 
