@@ -43,6 +43,7 @@ it.each(STORES)('shows what finished jobs take on %s, while their application ru
 it.each([
   { free: 40, severity: 'warning', exitCode: 0 },
   { free: 5, severity: 'warning', exitCode: 0 },
+  { free: 32, isReserveUsed: true, severity: 'warning', exitCode: 0 },
   { free: 9, isReserveUsed: true, severity: 'error', exitCode: 1 },
   { free: 0, severity: 'error', exitCode: 1 },
 ])('reports $free MiB free on a directory that has only jobs, and exits with $exitCode', async (expected) => {

@@ -1,5 +1,5 @@
 export { DirectoryEngine } from '../../engines/directory/index.js';
-export { isReserveUsed, jobFileBytes, MAX_FILES_IN_USE } from '../../engines/file/index.js';
+export { DEFAULT_STORAGE, isReserveUsed, jobFileBytes, MAX_FILES_IN_USE } from '../../engines/file/index.js';
 export { DIRECTORY_IN_TESTS, type DirectoryInTests } from './directory-in-tests.js';
 export { loadSharedEngine, type SharedEngine } from './shared-engine.js';
 export {

@@ -38,11 +38,17 @@ export function mayUseReserve(topic: string): boolean {
   return isDeadLetterTopic(topic) || isInternalLog(topic);
 }
 
-/** For a tool without an engine. The owner rejects new data until it has refilled the empty file. */
-export async function isReserveUsed(fileSystem: FileSystem, rootDir: string): Promise<boolean> {
+/**
+ * For a tool without an engine. The owner rejects new data until it has refilled the empty file. It tries that only at
+ * its next write, so the file does not count once the largest refill would fit.
+ * @param bytes the configured size
+ */
+export async function isReserveUsed(fileSystem: FileSystem, rootDir: string, bytes: number): Promise<boolean> {
   const size = withFile(fileSystem, join(rootDir, RESERVE_FILE_NAME), OpenMode.READING, (file) => file.size());
   // A missing or unreadable reserve rejects nothing.
-  return (await size.catch(() => undefined)) === 0;
+  if ((await size.catch(() => undefined)) !== 0) return false;
+  const room = await fileSystem.room(rootDir).catch(() => undefined);
+  return (room?.bytes ?? 0) < 2 * bytes + GROWTH_PER_RECORD_BYTE * MESSAGE_MAX_BYTES;
 }
 
 /**

@@ -1,6 +1,12 @@
 import type { GivenQueues } from '../../broker/job-queues/index.js';
 import { brokerSettings } from '../../broker/settings/index.js';
-import { type DirectoryEngine, directoryGuest, isReserveUsed, jobFileBytes } from '../../broker/storage/index.js';
+import {
+  DEFAULT_STORAGE,
+  type DirectoryEngine,
+  directoryGuest,
+  isReserveUsed,
+  jobFileBytes,
+} from '../../broker/storage/index.js';
 import { NodeFileSystem } from '../../foundation/common/file-system/index.js';
 import {
   isInternalLog,
@@ -57,7 +63,7 @@ async function openDirectory(dir: string, logger: QueueLogger, isCommand: boolea
       freeBytes: async () => (await fileSystem.room(dir).catch(() => undefined))?.bytes,
       jobBytes: () => jobFileBytes(dir),
     },
-    isReserveUsed: () => isReserveUsed(fileSystem, dir),
+    isReserveUsed: () => isReserveUsed(fileSystem, dir, DEFAULT_STORAGE.reserveBytes),
     // Queues that were removed are a problem to report.
     hasQueues: async () => (hasQueues ||= await has((name) => name === QUEUES_LOG)),
     queues: async () => jobs.queues,
