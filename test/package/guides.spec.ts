@@ -150,12 +150,12 @@ describe('the first example of a page', () => {
     await consumer.printed(/^received order 1 from order\.created at offset 0$/m);
   });
 
-  it('fails, logs and is redriven as the page on failing handlers says', async () => {
+  it('fails, logs, and is redriven or discarded as the page on failing handlers says', async () => {
     const page = new TutorialPage(FAILING);
     const cwd = await newDirectory();
     const cli = join(dirname(programOf(FAILING)), '../node_modules/mmmq/dist/cli/main.js');
-    const mmmq = (command: string) =>
-      run(cwd, process.execPath, cli, ...command.split(' '), ...page.argumentsAfter(`npx mmmq ${command}`));
+    const mmmq = (command: string, ...more: string[]) =>
+      run(cwd, process.execPath, cli, ...command.split(' '), ...page.argumentsAfter(`npx mmmq ${command}`), ...more);
 
     const failing = start(programOf(FAILING), { cwd });
     await untilTrue(() => failing.errors.includes('dead letter at dlq.mailer'));
@@ -171,6 +171,15 @@ describe('the first example of a page', () => {
     expect(await mmmq('dead-letters list')).toMatch(/open .* the mail server is down .*\{"id":7\}/);
     await mmmq('dead-letters redrive');
     await fixed.printed(/^mailing order 7$/m);
+    await fixed.end();
+
+    const failingAgain = start(programOf(FAILING), { cwd });
+    await failingAgain.printed(/Mailer\.mail listens/);
+    const isOpen = async () => /open .* the mail server is down/.test(await mmmq('dead-letters list'));
+    await untilTrue(isOpen);
+    // Without a terminal, nobody can confirm.
+    await mmmq('dead-letters discard', '--yes');
+    expect(await isOpen()).toBe(false);
   });
 });
 
