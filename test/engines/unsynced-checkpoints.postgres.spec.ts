@@ -59,3 +59,11 @@ it.each([
 ])('an unsynced checkpoint survives a crash after %s', async (_, beforeCrash) => {
   expect(await afterCrash(beforeCrash)).toBe(2);
 });
+
+// The wait for the recovery queries a server that is crashing.
+it('a query that the crash cuts off rejects, and causes no unhandled error', async () => {
+  const outcome = sql(url, 'SELECT pg_sleep(600)').catch((error) => error.message);
+  await untilTrue(async () => (await sql(url, "SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep'")).length > 0);
+  await server.crash();
+  expect(await outcome).toMatch(/terminated unexpectedly|ECONNRESET/);
+});

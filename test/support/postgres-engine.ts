@@ -30,6 +30,8 @@ export function postgresEngine(options: PostgresOptions, logged: string[] = []):
 /** Runs SQL on a connection of its own, and returns the rows as arrays. */
 export async function sql(url: string, text: string, values: unknown[] = []): Promise<unknown[][]> {
   const client = new Client({ connectionString: url });
+  // A lost connection rejects the query. It also emits `error`, which would fail a test that expects the rejection.
+  client.on('error', () => undefined);
   await client.connect();
   try {
     return (await client.query<unknown[]>({ text, values, rowMode: 'array' })).rows;
