@@ -1,16 +1,14 @@
 import { afterAll, expect, it } from '@jest/globals';
+import { stopFlushing } from '../queues/support/unflushed-commits.js';
 import { newSchemaName, postgresEngine, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 
 /** No heartbeat or poll of such a node flushes the WAL during a test. */
 const QUIET = { leaseMs: 600_000, pollIntervalMs: 600_000 };
-const WAL_WRITER = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'";
 
 const server = await PostgresServer.startOwn({ autovacuum: 'off', bgwriter_lru_maxpages: 0 });
 const url = await server.createDatabase();
 afterAll(() => server.stop());
-
-const walWriter = async () => (await sql(url, WAL_WRITER).catch(() => []))[0]?.[0];
 
 /** Commits 1 in the topics a and b, and then 2 without a sync. @returns the checkpoint of a after a crash */
 async function afterCrash(beforeCrash): Promise<unknown> {
@@ -25,16 +23,14 @@ async function afterCrash(beforeCrash): Promise<unknown> {
     const { a, b } = claims;
     await Promise.all([a, b].map((claim) => claim.commit({ nextOffset: 1 })));
 
-    // From here on, only a commit that waits flushes the WAL. The end of this process makes the server recover.
-    const pid = await walWriter();
-    process.kill(pid, 'SIGSTOP');
+    // From here on, only a commit that waits flushes the WAL.
+    const crash = await stopFlushing(url);
     try {
       expect(await a.commitUnsynced({ nextOffset: 2 })).toBe(true);
       expect(await a.load()).toEqual({ nextOffset: 2 });
       await beforeCrash({ engine, membership, a, b });
     } finally {
-      process.kill(pid, 'SIGKILL');
-      await untilTrue(async () => ![undefined, pid].includes(await walWriter()));
+      await crash();
     }
     return (await sql(url, `SELECT next_offset::integer FROM ${schema}.claims WHERE topic_id = 1`))[0][0];
   } finally {
