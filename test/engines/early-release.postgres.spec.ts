@@ -5,6 +5,7 @@ import { ErrorCode } from '../../src/foundation/core/index.js';
 import { PostgresEngine } from '../../src/engines/postgres/index.js';
 import { CuttableProxy } from '../cluster/cuttable-proxy.js';
 import { releasedSource } from '../queues/support/released-source.js';
+import { freezeWalWriter } from '../queues/support/unflushed-commits.js';
 import { newSchemaName, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 
@@ -65,8 +66,7 @@ async function contended() {
 
 /** Nothing flushes the WAL by itself until `crash`. A wait for the flush is blocked until `unblock`. */
 async function withoutFlushes() {
-  const [walWriter] = await pidsOf("backend_type = 'walwriter'");
-  process.kill(walWriter, 'SIGSTOP');
+  const walWriter = await freezeWalWriter(url);
   let hasCrashed = false;
   stops.push(async () => hasCrashed || process.kill(walWriter, 'SIGCONT'));
   const blocker = new Client(url).on('error', () => undefined);

@@ -14,12 +14,13 @@ async function walWriterOf(url: string): Promise<number | undefined> {
   return rows[0]?.[0] as number | undefined;
 }
 
-async function freezeWalWriter(url: string, patienceMs = 1_000): Promise<number> {
+/** @returns its process id */
+export async function freezeWalWriter(url: string, patienceMs = 1_000): Promise<number> {
   let pid: number | undefined;
   await untilTrue(async () => (pid = await walWriterOf(url)) !== undefined);
   process.kill(pid as number, 'SIGSTOP');
-  // If it was stopped within a write, it holds a lock that every commit needs.
-  const probe = sql(url, WRITE);
+  // If it was stopped within a write, it holds a lock that every commit needs. The server's default may not flush.
+  const probe = sql(url, `SET LOCAL synchronous_commit = local; ${WRITE}`);
   if (await Promise.race([probe.then(() => true), setTimeout(patienceMs, false)])) return pid as number;
   process.kill(pid as number, 'SIGCONT');
   await probe;
