@@ -197,6 +197,31 @@ describe('a sync thread', () => {
     expect(threads.count).toBe(1);
   });
 
+  it.each([
+    ['is about to start', () => undefined],
+    ['is not ready yet', () => until(() => threads.count === 1)],
+  ])('ends with the idle ones if it %s', async (_, untilThen) => {
+    const started = threads.grow(1);
+    await untilThen();
+    threads.endIdle();
+    await started;
+    expect(threads.count).toBe(0);
+    await threads.grow(1);
+    expect(threads.count).toBe(1);
+  });
+
+  it('stays for the waiting call of another store, although it was starting when the idle ones ended', async () => {
+    const started = threads.grow(1);
+    threads.endIdle();
+    let taken;
+    threads.onFree = (thread) => Boolean((taken = thread));
+    await started;
+    expect(await taken.run(write('a', 0))).toBe(1);
+    threads.onFree = () => false;
+    threads.release(taken);
+    expect(threads.count).toBe(1);
+  });
+
   it('fails its call with EIO if it dies, and leaves later calls to the pool', async () => {
     const queue = new SyncQueue({ threads, isForced: true });
     const worker = await startWorker();

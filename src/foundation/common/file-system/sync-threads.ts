@@ -63,6 +63,7 @@ export class SyncThreads {
   /** The last is taken first, so that surplus threads get no work and end. */
   private idle: SyncThread[] = [];
   private starting: Promise<void> | undefined;
+  private endsAfterStart = false;
   private hasFailed = false;
   private sample = { startMs: 0, syncs: 0, waits: 0 };
   private busySamples = 0;
@@ -98,7 +99,10 @@ export class SyncThreads {
     // A thread serves all callers, and outlasts this one.
     this.starting ??= inBackground(() => this.start(maxThreads))
       .catch(() => void (this.hasFailed = true))
-      .finally(() => (this.starting = undefined));
+      .finally(() => {
+        this.starting = undefined;
+        this.endsAfterStart = false;
+      });
     await this.starting;
   }
 
@@ -114,7 +118,9 @@ export class SyncThreads {
     timer.refresh();
   }
 
+  /** Also ends a thread that is starting, unless a call takes it when it is ready. */
   endIdle(): void {
+    this.endsAfterStart = this.starting !== undefined;
     for (const thread of this.idle) this.endIfIdle(thread);
   }
 
@@ -126,6 +132,7 @@ export class SyncThreads {
     this.timers.set(thread, setTimeout(() => this.endIfIdle(thread), this.idleMs).unref());
     await thread.ready;
     this.release(thread);
+    if (this.endsAfterStart) this.endIfIdle(thread);
   }
 
   private endIfIdle(thread: SyncThread): void {
