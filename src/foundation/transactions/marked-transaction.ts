@@ -6,6 +6,7 @@ import { CALL_OUTLIVED, markFailure, missingTransaction } from './no-transaction
 import { sendOwn, sendOwnAlone } from './own-statements.js';
 import { type FinishedWrites, scopeContext } from './transaction-scope.js';
 import type { AppendValue, OutboxTransaction } from './transaction.port.js';
+import { OrderedWrite } from './write-order.js';
 
 /** No adapter returns this many rows by accident, so the count shows whether it passes results on. */
 const MARK_ROWS = 3;
@@ -156,7 +157,17 @@ export class MarkedTransaction {
     // A late write may run in an unrelated transaction, which an error would abort. So it fails on the server only if
     // the adapter hides the number of rows.
     this.#isModeHidden = !KNOWN_MARK_ROWS.includes(markRows);
-    const writing = this.#isModeHidden ? this.#send(write, FAIL) : this.#writeOn(write, server, await server?.last());
+    const order = server === undefined || this.#isModeHidden ? undefined : new OrderedWrite(this.#transaction, server);
+    let expected: string | undefined;
+    try {
+      if (!this.#isModeHidden) expected = await server?.last();
+    } catch (error) {
+      order?.end();
+      throw error;
+    }
+    const writing = this.#isModeHidden ? this.#send(write, FAIL) : this.#writeOn(write, order, expected);
+    const end = (): void => order?.end();
+    writing.then(end, end);
     const noted = writing.then(() => this.#noteWrite(write));
     await unlessHeld(noted, undefined, this.#transaction, this.#scope);
     this.#mark = [write.mark[0], write.nextId ?? write.mark[1]];
@@ -181,14 +192,18 @@ export class MarkedTransaction {
     }
   }
 
-  async #writeOn(write: Write, server: KnownServer | undefined, expected: string | undefined): Promise<void> {
-    if ((await this.#send(write, 'false', expected)) !== 0) return;
+  async #writeOn(write: Write, order: OrderedWrite | undefined, expected: string | undefined): Promise<void> {
+    const sendTo = (server: string | undefined): Promise<number | undefined> => {
+      const send = (): Promise<number | undefined> => this.#send(write, 'false', server);
+      return order === undefined ? send() : order.attempt(server as string, send);
+    };
+    if ((await sendTo(expected)) !== 0) return;
     // Another statement may have written since the mark.
-    if (write.isFirst) return this.#writeOn({ ...write, isFirst: false }, server, expected);
-    if (server === undefined) throw new Error(CALL_OUTLIVED);
+    if (write.isFirst) return this.#writeOn({ ...write, isFirst: false }, order, expected);
+    if (order === undefined) throw new Error(CALL_OUTLIVED);
     await this.#assertMarked(write.mark);
     // The server is not the expected one, but the node's own may have restarted too.
-    if ((await this.#send(write, 'false', await server.current(expected))) !== 0) return;
+    if ((await sendTo(await order.server.current(expected))) !== 0) return;
     await this.#assertMarked(write.mark);
     throw new OtherServerError();
   }
