@@ -35,6 +35,13 @@ it.each([['TypeORM', ''], ['Prisma', ''], ...oneInGate(VARIANTS), ...oneInGate(E
   2 * TIMEOUT_MS,
 );
 
+it('lets no statement of a transaction that has lost a conflict run in the next one', async () => {
+  const lost = 'try(serializable(conflict, all(seq(sleep, sleep, sleep, sleep, sleep, insert), add)))';
+  const programs = Array.from({ length: 10 }, () => `seq(${lost}, transaction(emitAsync, sleep, sleep, sleep))`);
+  const { output } = await run('generated.program.ts', ['--setup', 'withTransaction on pg', ...programs]);
+  expect(JSON.parse(output)).toEqual({ passed: 10, failed: 0, skipped: {}, failures: [] });
+}, 180_000);
+
 it('prints a program as a line from which it can be run again', () => {
   const programs = generatePrograms(SWEEP_SEED, []);
   for (let count = 0; count < 100; count += 1) {

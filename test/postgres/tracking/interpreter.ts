@@ -24,6 +24,8 @@ class Block {
   hasCommitted = false;
   /** Whether the function of `withTransaction` has returned. */
   hasReturned = false;
+  /** Whether its function has thrown, so that the rollback may have begun. */
+  hasThrown = false;
   /** Whether one of its calls may be in progress while the next step runs. */
   hasLooseCalls = false;
   /** The following are set only on a transaction. */
@@ -132,6 +134,8 @@ export class Run {
   async #stepInTransaction(step: Step, place: Place, { handle, transaction }: Block): Promise<unknown> {
     const { client } = this;
     if (place.isLoose && transaction.isDoomed) this.#skip('a statement races with a rollback');
+    // The call of another branch has got the conflict. On a plain client, this would run in the next transaction.
+    if (transaction.isDoomed && transaction.hasThrown) throw new Declined();
     switch (step.name) {
       case 'insert':
         return this.#statement(transaction, client.insert(handle, `${this.id}${place.path}`));
@@ -258,7 +262,12 @@ export class Run {
   async #open(step: Step, block: Block, path: string, open: (work) => Promise<unknown>): Promise<void> {
     await open(async (handle) => {
       block.handle = handle;
-      await this.#steps(step, { path, block });
+      try {
+        await this.#steps(step, { path, block });
+      } catch (error) {
+        block.hasThrown = true;
+        throw error;
+      }
       block.hasReturned = true;
     });
     block.hasCommitted = true;
