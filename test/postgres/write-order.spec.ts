@@ -9,6 +9,8 @@ import { sql } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 
 const insert = (isMarked: string) => `INSERT INTO calls (name) SELECT $1::text WHERE ${isMarked} RETURNING 1`;
+const INSERT = /^INSERT/;
+const MARK_CHECK = /^SELECT 1 AS n FROM .* WHERE/;
 let postgres: PostgresServer;
 let url: string;
 let client: Client;
@@ -59,8 +61,7 @@ async function committed() {
 }
 
 /** A handle with a query hook of the application, which runs before the first statement that matches. */
-function hooked(pattern: RegExp, hook: () => Promise<unknown>) {
-  const handle = pgTransaction(client);
+function hooked(pattern: RegExp, hook: () => Promise<unknown>, handle = pgTransaction(client)) {
   let hasRun = false;
   const query: typeof handle.query = async (text, values) => {
     if (!hasRun && pattern.test(text)) {
@@ -93,16 +94,19 @@ describe('the concurrent calls of an untracked transaction', () => {
   it('keep their order if the node learns of a restart between two of them', async () => {
     const { server, reads, write } = await knownServer({ hasRestarted: true });
     const checked = new Gate();
-    const calls = [
-      write(
-        'first',
-        hooked(/^SELECT 1 AS n FROM .* WHERE/, () => checked.opened),
-      ),
-    ];
-    await untilQuiet();
-    reads[0].open();
-    await server.refresh();
-    calls.push(write('second'));
+    const learned = new Gate();
+    const learn = async () => {
+      reads[0].open();
+      await server.refresh();
+      // By then the first call's statement has left this hook.
+      process.nextTick(() => {
+        calls.push(write('second'));
+        learned.open();
+      });
+    };
+    const slowCheck = hooked(MARK_CHECK, () => checked.opened);
+    const calls = [write('first', hooked(INSERT, learn, slowCheck))];
+    await learned.opened;
     await untilQuiet();
     checked.open();
     await Promise.all(calls);
@@ -121,13 +125,42 @@ describe('the concurrent calls of an untracked transaction', () => {
     await Promise.all(calls);
   });
 
-  it('go on if a query hook of an earlier one awaits a later one after a restart', async () => {
+  it.each([
+    ['write', 'after', INSERT],
+    ['write', 'before', INSERT],
+    ['check', 'after', MARK_CHECK],
+    ['check', 'before', MARK_CHECK],
+  ])('do not wait for a %s whose query hook makes them, if the node learns of a restart %s that', async (...row) => {
+    const [, time, pattern] = row;
+    const { server, reads, write } = await knownServer({ hasRestarted: true });
+    const started = new Gate();
+    const learn = () => {
+      for (const read of reads) read.open();
+      return server.refresh();
+    };
+    const audit = async () => {
+      if (time === 'before') await learn();
+      started.open();
+      await write('audit');
+    };
+    const audited = write('audited', hooked(pattern, audit));
+    await started.opened;
+    await untilQuiet();
+    await learn();
+    // Once for each call.
+    await untilQuiet();
+    await untilQuiet();
+    expect(await committed()).toEqual(['audit', 'audited']);
+    await audited;
+  });
+
+  it('go on if a query hook of an earlier one awaits a later one that has begun elsewhere', async () => {
     const { reads, write } = await knownServer({ hasRestarted: true });
     for (const read of reads) read.open();
-    await write(
-      'audited',
-      hooked(/^INSERT/, () => write('audit')),
-    );
-    expect(await committed()).toEqual(['audit', 'audited']);
+    const awaitsSecond = hooked(MARK_CHECK, () => second);
+    const first = write('first', awaitsSecond);
+    const second = write('second');
+    await first;
+    expect(await committed()).toEqual(['second', 'first']);
   });
 });

@@ -6,7 +6,7 @@ import { CALL_OUTLIVED, markFailure, missingTransaction } from './no-transaction
 import { sendOwn, sendOwnAlone } from './own-statements.js';
 import { type FinishedWrites, scopeContext } from './transaction-scope.js';
 import type { AppendValue, OutboxTransaction } from './transaction.port.js';
-import { OrderedWrite } from './write-order.js';
+import { OrderedWrite, sendWatched, watchForHook } from './write-order.js';
 
 /** No adapter returns this many rows by accident, so the count shows whether it passes results on. */
 const MARK_ROWS = 3;
@@ -86,6 +86,7 @@ export class MarkedTransaction {
   readonly earlier: Promise<unknown> | undefined;
   #mark: Mark;
   readonly #marking: Promise<unknown>;
+  readonly #mayBeInHook: () => boolean;
   /** What a released savepoint has started belongs to the transaction around it. */
   readonly #scope = scopeContext()?.scope?.innermostUncommitted;
   readonly #hasContext = scopeContext() !== undefined;
@@ -111,6 +112,7 @@ export class MarkedTransaction {
     // A session never forgets a setting's name, so calls share sixteen. That keeps each list of marks short.
     this.#mark = [`${SETTING_PREFIX}${id[0]}`, id];
     const asksForWrites = expectsDuplicate && this.#scope?.watchesStatements === true;
+    this.#mayBeInHook = watchForHook(transaction);
     this.#marking = this.#setMark(asksForWrites ? SET_MARK_FOR_DUPLICATE : SET_MARK);
     // The call may fail before it writes.
     this.#marking.catch(() => undefined);
@@ -157,7 +159,8 @@ export class MarkedTransaction {
     // A late write may run in an unrelated transaction, which an error would abort. So it fails on the server only if
     // the adapter hides the number of rows.
     this.#isModeHidden = !KNOWN_MARK_ROWS.includes(markRows);
-    const order = server === undefined || this.#isModeHidden ? undefined : new OrderedWrite(this.#transaction, server);
+    const isOrdered = server !== undefined && !this.#isModeHidden;
+    const order = isOrdered ? new OrderedWrite(this.#transaction, server, this.#mayBeInHook) : undefined;
     let expected: string | undefined;
     try {
       if (!this.#isModeHidden) expected = await server?.last();
@@ -251,7 +254,7 @@ export class MarkedTransaction {
   /** @param send is used only in a tracked transaction, which waits for the call */
   #query(send: typeof sendOwn, text: string, values: readonly AppendValue[], isFirst = false): Promise<unknown> {
     const transaction = this.#transaction;
-    if (!this.#hasContext) return transaction.query(text, values);
+    if (!this.#hasContext) return sendWatched(transaction, () => transaction.query(text, values));
     const answer = (this.#scope?.isOpen === true ? send : sendOwn)(transaction, text, values);
     const followsSuccess = text !== SET_MARK && text !== SET_MARK_FOR_DUPLICATE;
     return Promise.resolve(answer).catch((error: unknown) => this.#onFailure(error, followsSuccess, isFirst));

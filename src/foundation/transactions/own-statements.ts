@@ -5,6 +5,7 @@ import { causesOf, isOwnError } from './error-causes.js';
 import { missingTransaction } from './no-transaction.js';
 import type { AppendValue, OutboxTransaction } from './transaction.port.js';
 import { withoutTransaction } from './without-transaction.js';
+import { sendWatched } from './write-order.js';
 
 /**
  * Sends one of mmmq's statements in a tracked transaction.
@@ -17,7 +18,7 @@ export function sendOwn(
   text: string,
   values: readonly AppendValue[],
 ): Promise<unknown> {
-  return withoutTransaction(() => transaction.query(text, values));
+  return sendWatched(transaction, () => withoutTransaction(() => transaction.query(text, values)));
 }
 
 /** Like {@link sendOwn}, but never in one batch with the application's statements, whose failure would skip it. */

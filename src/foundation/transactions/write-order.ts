@@ -3,11 +3,19 @@ import type { KnownServer } from '../common/postgres/known-server.js';
 import { identityOf } from './current-transaction.js';
 import type { OutboxTransaction } from './transaction.port.js';
 
-/** A query hook of the application may make an earlier write await a later one. */
+/** A query hook may make an earlier write await a later one that has begun elsewhere. */
 const WAIT_MS = 5_000;
 
 /** The latest write of each store in each transaction. */
 const latestWrites = new WeakMap<KnownServer, WeakMap<object, OrderedWrite>>();
+
+/** mmmq's statements in each transaction, numbered in the order in which they were sent. */
+const sentStatements = new WeakMap<object, Statements>();
+
+interface Statements {
+  count: number;
+  readonly unanswered: Set<number>;
+}
 
 interface Attempt {
   isSent: boolean;
@@ -32,12 +40,14 @@ export class OrderedWrite {
   readonly #ended: Promise<unknown>;
   #hasEnded = false;
 
+  /** @param mayBeInHook the result of {@link watchForHook}. Such a write does not wait, because the hook may await it. */
   constructor(
     transaction: OutboxTransaction,
     readonly server: KnownServer,
+    private readonly mayBeInHook: () => boolean,
   ) {
     const latest = latestWrites.get(server) ?? new WeakMap<object, OrderedWrite>();
-    const identity = Object(identityOf(transaction)) as object;
+    const identity = keyOf(transaction);
     const previous = latest.get(identity);
     latestWrites.set(server, latest.set(identity, this));
     this.#previous = previous;
@@ -60,7 +70,8 @@ export class OrderedWrite {
     const previous = this.#previous;
     if (previous === undefined || previous.#hasEnded) return sendNow();
     const { isSent, sent } = previous.#attemptOn(expected);
-    return isSent ? sendNow() : endsWithin(Promise.race([sent, previous.#ended]), WAIT_MS).then(sendNow);
+    if (isSent || this.mayBeInHook()) return sendNow();
+    return endsWithin(Promise.race([sent, previous.#ended]), WAIT_MS).then(sendNow);
   }
 
   /** Call it when the write has succeeded or failed. */
@@ -78,4 +89,48 @@ export class OrderedWrite {
     }
     return attempt;
   }
+}
+
+/** Sends one of mmmq's statements, so that {@link watchForHook} knows of it. */
+export function sendWatched(transaction: OutboxTransaction, send: () => Promise<unknown>): Promise<unknown> {
+  const statements = statementsOf(transaction);
+  const number = (statements.count += 1);
+  const onAnswer = (): void => void statements.unanswered.delete(number);
+  statements.unanswered.add(number);
+  try {
+    // Some libraries return an object that runs the statement again for each `then`.
+    const answer = Promise.resolve(send());
+    answer.then(onAnswer, onAnswer);
+    return answer;
+  } catch (error) {
+    onAnswer();
+    throw error;
+  }
+}
+
+/**
+ * Call it just before a call sends its first statement.
+ *
+ * A connection answers in order. So if that statement has its answer and an earlier one has none, the earlier one is in
+ * a query hook of the application. An `AsyncLocalStorage` would be exact, but on Node 20 it slows down every promise.
+ * @returns whether a query hook that was running when the call began is still running
+ */
+export function watchForHook(transaction: OutboxTransaction): () => boolean {
+  const { count, unanswered } = statementsOf(transaction);
+  const first = count + 1;
+  return () => {
+    const [oldest = first] = unanswered;
+    return oldest < first && !unanswered.has(first);
+  };
+}
+
+function statementsOf(transaction: OutboxTransaction): Statements {
+  const key = keyOf(transaction);
+  const statements = sentStatements.get(key) ?? { count: 0, unanswered: new Set() };
+  sentStatements.set(key, statements);
+  return statements;
+}
+
+function keyOf(transaction: OutboxTransaction): object {
+  return Object(identityOf(transaction)) as object;
 }
