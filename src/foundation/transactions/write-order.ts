@@ -40,7 +40,7 @@ export class OrderedWrite {
   readonly #ended: Promise<unknown>;
   #hasEnded = false;
 
-  /** @param mayBeInHook the result of {@link watchForHook}. Such a write does not wait, because the hook may await it. */
+  /** @param mayBeInHook from {@link watchForHook}. Such a write does not wait, because the hook may await it. */
   constructor(
     transaction: OutboxTransaction,
     readonly server: KnownServer,
