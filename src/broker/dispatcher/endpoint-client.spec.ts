@@ -195,7 +195,8 @@ describe('HTTPS', () => {
 
   beforeEach(async () => {
     tunnels = [];
-    const endpoint = createTlsServer(certificate, (request, response) =>
+    // It fails a client that offers HTTP/2.
+    const endpoint = createTlsServer({ ...certificate, ALPNProtocols: ['h2', 'http/1.1'] }, (request, response) =>
       request.resume().on('end', () => response.end()),
     );
     const proxy = createServer().on('connect', ({ url, headers }, socket) => {

@@ -520,7 +520,8 @@ describe('the connection', () => {
     const pair = selfSigned('broker');
     const file = join(directory, 'ca.pem');
     await writeFile(file, pair.cert);
-    const url = await serve(createTlsServer(pair, forwarder()), 'https');
+    // It fails a client that offers HTTP/2.
+    const url = await serve(createTlsServer({ ...pair, ALPNProtocols: ['h2', 'http/1.1'] }, forwarder()), 'https');
     expect(await run(`whoami --url ${url}/mmmq`)).toEqual(failure(2, '--ca-file'));
     expect(await ok(`whoami --url ${url}/mmmq --ca-file ${file}`)).toContain('root');
   });

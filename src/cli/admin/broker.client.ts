@@ -31,7 +31,8 @@ export class BrokerClient {
 
   static async of(address: Address): Promise<BrokerClient> {
     const undici = await import('undici');
-    return new BrokerClient(address, new undici.Agent({ connect: address.ca === undefined ? {} : { ca: address.ca } }));
+    const connect = address.ca === undefined ? {} : { ca: address.ca };
+    return new BrokerClient(address, new undici.Agent({ connect, allowH2: false }));
   }
 
   get<T>(path: string, query: Query = {}, signal?: AbortSignal): Promise<T> {
@@ -88,7 +89,7 @@ export class BrokerClient {
         body: body === undefined || Buffer.isBuffer(body) ? (body ?? null) : JSON.stringify(body),
         headersTimeout: method === 'GET' ? READ_TIMEOUT_MS : ACTION_TIMEOUT_MS,
         bodyTimeout: READ_TIMEOUT_MS,
-        signal,
+        signal: signal ?? null,
       });
       const status = response.statusCode;
       const json = parseJson(await response.body.text());

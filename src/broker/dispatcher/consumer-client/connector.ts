@@ -13,7 +13,7 @@ import { PROXY_STATUS } from './failure.js';
  */
 export function connectorOf({ ca, proxy }: Route, lookup?: LookupFunction): buildConnector.connector {
   const trust = ca === undefined ? {} : { secureContext: createSecureContext({ ca }) };
-  const direct = requireUndici().buildConnector({ timeout: 0, ...trust, ...(lookup && { lookup }) });
+  const direct = requireUndici().buildConnector({ timeout: 0, allowH2: false, ...trust, ...(lookup && { lookup }) });
   return proxy === undefined ? direct : tunnelThrough(proxy, direct);
 }
 

@@ -1010,17 +1010,20 @@ async function consumerThatAcks(): Promise<RawConsumer> {
   return await RawConsumer.start((socket) => socket.write(ACK_RESPONSE));
 }
 
-/** A TLS consumer that acknowledges and records the bodies. */
+/** A TLS consumer that acknowledges and records the bodies. It fails a client that offers HTTP/2. */
 async function tlsConsumer(): Promise<{ host: Host; received: Buffer[] }> {
   const received: Buffer[] = [];
-  const server = https.createServer({ key: KEY, cert: CERTIFICATE }, (request, response) => {
-    const chunks: Buffer[] = [];
-    request.on('data', (chunk: Buffer) => chunks.push(chunk));
-    request.on('end', () => {
-      received.push(Buffer.concat(chunks));
-      response.end(ACK);
-    });
-  });
+  const server = https.createServer(
+    { key: KEY, cert: CERTIFICATE, ALPNProtocols: ['h2', 'http/1.1'] },
+    (request, response) => {
+      const chunks: Buffer[] = [];
+      request.on('data', (chunk: Buffer) => chunks.push(chunk));
+      request.on('end', () => {
+        received.push(Buffer.concat(chunks));
+        response.end(ACK);
+      });
+    },
+  );
   const front = await RawConsumer.startWith((_consumer, socket) => server.emit('connection', socket));
   return { host: front.host('https'), received };
 }

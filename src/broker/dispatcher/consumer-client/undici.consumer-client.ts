@@ -16,7 +16,7 @@ let sharedConnector: buildConnector.connector | undefined;
  *
  * undici's Pool cannot abort a pending connect, so an attempt that times out against a silent address would leak its
  * socket. This class keeps its own idle connections per origin. An attempt holds one exclusively, from connect to the
- * last byte, without pipelining.
+ * last byte, without pipelining. So no connector offers HTTP/2.
  *
  * It uses no redirects, decompression or proxy, regardless of the environment.
  */
@@ -26,7 +26,10 @@ export class UndiciConsumerClient implements ConsumerClient {
   private readonly free = new Map<string, Connection[]>();
   private closed = false;
   /** @internal */
-  protected connector: buildConnector.connector = (sharedConnector ??= requireUndici().buildConnector({ timeout: 0 }));
+  protected connector: buildConnector.connector = (sharedConnector ??= requireUndici().buildConnector({
+    timeout: 0,
+    allowH2: false,
+  }));
   /**
    * Whether connections go to a proxy, whose refusal says nothing about the consumer.
    * @internal

@@ -1,9 +1,11 @@
 import { once } from 'node:events';
 import { createServer as createHttpServer, type RequestListener, type Server } from 'node:http';
+import { createSecureServer } from 'node:http2';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { Agent, type Dispatcher } from 'undici';
 import { closeNextSocket } from '../../../../test/support/closing-sockets.js';
+import { selfSigned } from '../../../../test/support/self-signed.js';
 import { Host } from '../../../foundation/core/index.js';
 import { TransportError, UndiciTransport, type TransportAnswer } from './index.js';
 
@@ -50,6 +52,17 @@ function send(
 }
 
 describe('UndiciTransport', () => {
+  it('uses HTTP/1.1 with a server that offers HTTP/2', async () => {
+    const pair = selfSigned('broker');
+    const server = createSecureServer({ ...pair, allowHTTP1: true }, (request, response) =>
+      response.end(request.httpVersion),
+    );
+    const host = Host.of((await listening(server)).replace('http:', 'https:'));
+    const transport = new UndiciTransport(host, { connections: 2, connectTimeoutMs: 10_000, ca: pair.cert });
+    stops.push(() => transport.close());
+    expect((await send(transport)).body.toString()).toBe('1.1');
+  });
+
   it('fails a request whose socket closes while it connects, and connects again', async () => {
     const transport = transportTo(await serve((_request, response) => response.end()));
     closeNextSocket();

@@ -19,7 +19,7 @@ interface UndiciTransportOptions {
   readonly ca?: string | Buffer | undefined;
 }
 
-/** HTTP transport on undici, with keep-alive connections and no pipelining. */
+/** HTTP/1.1 transport on undici, with keep-alive connections and no pipelining. */
 export class UndiciTransport implements AttemptTransport {
   private readonly pool: Pool | undefined;
   private readonly dispatcher: Dispatcher;
@@ -33,6 +33,7 @@ export class UndiciTransport implements AttemptTransport {
       new (requireUndici().Pool)(host.origin, {
         connections,
         pipelining: 1,
+        allowH2: false,
         headersTimeout: 0,
         bodyTimeout: 0,
         connect: connectorOf(connectTimeoutMs, ca),
@@ -74,7 +75,11 @@ export class UndiciTransport implements AttemptTransport {
 }
 
 function connectorOf(timeoutMs: number, ca: string | Buffer | undefined): buildConnector.connector {
-  const connect = requireUndici().buildConnector({ timeout: timeoutMs, ...(ca !== undefined && { ca }) });
+  const connect = requireUndici().buildConnector({
+    timeout: timeoutMs,
+    allowH2: false,
+    ...(ca !== undefined && { ca }),
+  });
   return (options, callback) => {
     // undici would wait forever for a socket that closes without an error, and its pool would lose the connection.
     const onClose = (): void => callback(closedWhileConnecting(), null);
