@@ -34,8 +34,13 @@ export function requirePg(onMissing: (error: unknown) => never): unknown {
  * so that the package is loaded before the first message.
  */
 
+/** On load, undici replaces a global dispatcher that an older version has set, such as the application's proxy. */
 export function requireUndici(): typeof import('undici') {
-  return require('undici');
+  const key = Symbol.for('undici.globalDispatcher.1');
+  const dispatcher: unknown = Reflect.get(globalThis, key);
+  const undici = require('undici');
+  if (dispatcher !== undefined) Reflect.set(globalThis, key, dispatcher);
+  return undici;
 }
 
 /** The caller names the type, because the package declares different classes for `import` and `require`. */
