@@ -94,8 +94,17 @@ describe('decompress', () => {
     expect(() => unpack('zstd', two, 2 * TEXT.length - 1)).toThrow(OutputLimitError);
   });
 
-  it('stops zstd data that expands to gigabytes, or that would move its window for minutes', () => {
+  it('stops zstd data that expands to gigabytes', () => {
     expect(() => unpack('zstd', zstdRuns(0x38, 30_000, 131_072), 2 ** 20)).toThrow(OutputLimitError);
-    expect(() => unpack('zstd', zstdRuns(0x80, 100_000, 1), 2 ** 26)).toThrow('too many blocks');
+  });
+
+  it('reads zstd data with many small blocks, or with a window of 2 GiB', () => {
+    expect(unpack('zstd', zstdRuns(0x80, 100_000, 1), 2 ** 26)).toHaveLength(100_000);
+    expect(unpack('zstd', zstdRuns(0xa8, 3, 100), 300)).toHaveLength(300);
+  });
+
+  it('rejects zstd data that is truncated, or that other bytes follow', () => {
+    expect(() => unpack('zstd', ZSTD_TEXT.subarray(0, -3), TEXT.length)).toThrow('unexpected end');
+    expect(() => unpack('zstd', Buffer.concat([ZSTD_TEXT, TEXT]), TEXT.length)).toThrow('not a zstd frame');
   });
 });
