@@ -1,4 +1,4 @@
-import contentType from 'content-type';
+import { MIMEType } from 'node:util';
 import type { Rejection } from './http-response.js';
 import type { RequestHead } from './platform.js';
 
@@ -43,12 +43,12 @@ function contentTypeRejectionOf({ headers, rawHeaders }: RequestHead, types: rea
   // Fast path: the usual form needs no parsing.
   if (types.includes(type)) return undefined;
   if (!MEDIA_TYPE.test(type)) return unsupported('content-type', `the header is malformed; send ${expected()}`);
-  const media = contentType.parse(type);
-  if (!types.includes(media.type)) return unsupported('content-type', `the content type must be ${expected()}`);
+  const media = new MIMEType(type);
+  if (!types.includes(media.essence)) return unsupported('content-type', `the content type must be ${expected()}`);
   const repeated = repeatedParameterOf(type);
   if (repeated !== undefined) return unsupported('content-type', `the parameter ${repeated} appears more than once`);
-  const charset = media.parameters['charset'];
-  if (charset === undefined || /^utf-?8$/i.test(charset)) return undefined;
+  const charset = media.params.get('charset');
+  if (charset === null || /^utf-?8$/i.test(charset)) return undefined;
   return unsupported('content-type', 'the charset must be utf-8');
 }
 
@@ -67,7 +67,8 @@ function isRepeated(name: string, rawHeaders: readonly string[]): boolean {
 
 /** The media type of an accepted body. */
 export function mediaTypeOf({ headers }: RequestHead): string {
-  return contentType.parse(headers['content-type'] ?? '').type;
+  const [type = ''] = (headers['content-type'] ?? '').split(';', 1);
+  return type.trim().toLowerCase();
 }
 
 /** A repeated parameter is ambiguous: a proxy may have used a different value. */
