@@ -1,10 +1,4 @@
-import java.time.Duration;
-import java.io.FileInputStream;
-import java.io.PrintStream;
-import java.util.HexFormat;
-import java.util.List;
-import java.util.Map;
-import java.util.Properties;
+import module java.base;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.TopicPartition;
@@ -29,7 +23,7 @@ public final class RecordReader {
     // Closing waits for the last fetch, which finds no records.
     properties.put("fetch.max.wait.ms", "10");
     properties.put("enable.metrics.push", "false");
-    PrintStream out = new PrintStream(new java.io.FileOutputStream(java.io.FileDescriptor.out), false, "UTF-8");
+    PrintStream out = new PrintStream(new FileOutputStream(FileDescriptor.out), false, "UTF-8");
     StringBuilder lines = new StringBuilder();
     try (KafkaConsumer<byte[], byte[]> consumer =
         new KafkaConsumer<>(properties, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
@@ -56,7 +50,7 @@ public final class RecordReader {
     lines.append(record.partition()).append('\t').append(record.offset()).append('\t').append(record.timestamp());
     lines.append('\t').append(hex(record.key())).append('\t').append(hex(record.value()));
     for (Header header : record.headers()) {
-      lines.append('\t').append(hex(header.key().getBytes(java.nio.charset.StandardCharsets.UTF_8)));
+      lines.append('\t').append(hex(header.key().getBytes(StandardCharsets.UTF_8)));
       lines.append('\t').append(hex(header.value()));
     }
     lines.append('\n');

@@ -1,11 +1,15 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>mmmq</groupId>
+  <parent>
+    <groupId>mmmq</groupId>
+    <artifactId>test-servers</artifactId>
+    <version>1</version>
+    <relativePath>parent.pom.xml</relativePath>
+  </parent>
   <artifactId>debezium-plugin</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <properties>
-    <debezium.version>3.7.1.Final</debezium.version>
+    <debezium.version>3.8.0.Final</debezium.version>
   </properties>
   <dependencies>
     <dependency>

@@ -16,7 +16,9 @@ import {
 
 const run = promisify(execFile);
 
-const LOWEST_JAVA = 17;
+const LOWEST_JAVA = 25;
+/** The first goal checks the versions of Java and Maven against parent.pom.xml. */
+const MAVEN_GOALS = ['enforcer:enforce', 'dependency:copy-dependencies'];
 const MAVEN_LIMIT_MS = 300_000;
 const STOP_LIMIT_MS = 30_000;
 const ARCHIVE_FILE = 'classes.jsa';
@@ -46,7 +48,7 @@ export class JarInstallation implements Installation {
   ) {}
 
   /**
-   * Finds Java 17 or newer in JAVA_HOME or PATH, and downloads the jars (about 54 MB) once into
+   * Finds Java 25 or newer in JAVA_HOME or PATH, and downloads the jars (about 54 MB) once into
    * `node_modules/.cache/mmmq-kafka`. MMMQ_KAFKA_LIBS can name a directory that already has them.
    * @param version another Kafka version than the one in pom.xml. It is always resolved by Maven.
    * @throws {NotInstalledError} if Java or Maven is missing, or Maven cannot reach a registry
@@ -160,14 +162,14 @@ export async function fetchDebezium(): Promise<string> {
 }
 
 /**
- * Downloads and unpacks Apicurio Registry (about 100 MB) once. Its `lib` has Java's Avro and Protobuf libraries.
+ * Downloads and unpacks Apicurio Registry (about 160 MB) once. Its `lib/main` has Java's Avro and Protobuf libraries.
  * @returns the path of the server's jar, and the Java tool that runs it
  */
 export async function fetchSchemaRegistry(): Promise<{ readonly java: string; readonly jar: string }> {
   const name = `apicurio-registry-app-${await versionIn(REGISTRY_POM, 'apicurio')}`;
   const archive = join(await download(`${name}-archive`, 'Apicurio Registry', REGISTRY_POM, []), `${name}-all.tar.gz`);
   const directory = await cached(name, async (target) => void (await run('tar', ['-xzf', archive, '-C', target])));
-  return { java: (await findJava()).java, jar: join(directory, `${name}-runner.jar`) };
+  return { java: (await findJava()).java, jar: join(directory, 'quarkus-run.jar') };
 }
 
 /** Downloads the two jars that MirrorMaker 2 adds to Kafka's. */
@@ -181,15 +183,15 @@ async function download(name: string, what: string, pom: string, args: string[],
   const project = ['-q', '-B', '-Dstyle.color=never', '-f', join(kafkaClusterDirectory(), pom)];
   return await cached(name, async (directory) => {
     try {
-      await run('mvn', [...project, ...args, 'dependency:copy-dependencies', `-DoutputDirectory=${directory}`], {
+      await run('mvn', [...project, ...args, ...MAVEN_GOALS, `-DoutputDirectory=${directory}`], {
         timeout: MAVEN_LIMIT_MS,
       });
     } catch (error) {
       const { code, stdout = '' } = error as { readonly code?: unknown; readonly stdout?: string };
       throw new NotInstalledError(
         code === 'ENOENT'
-          ? `install Maven (mvn) to download ${what}${remedy}`
-          : `Maven could not download ${what}: ${stdout.split('\n', 1).join('')}`,
+          ? `install Maven 3.10 (mvn) to download ${what}${remedy}`
+          : `Maven could not download ${what}: ${stdout.split('\n', 3).join('\n')}`,
         { cause: error },
       );
     }

@@ -92,6 +92,6 @@ describe('npm run kafka', () => {
   it('reports missing prerequisites', async () => {
     const kafka = start(PROGRAM, { cwd: await temporaryDirectory(), env: { PATH: '/nowhere' } });
     expect(await kafka.ended()).toEqual({ code: 1, signal: null });
-    expect(kafka.errors).toContain('install Java 17 or newer');
+    expect(kafka.errors).toContain('install Java 25 or newer');
   });
 });

@@ -69,7 +69,7 @@ async function run({ nodes, secure, topic: topics, port, connect, connectPort }:
 
 const command = new Command('npm run kafka --')
   .description(
-    'Starts a real Apache Kafka on this machine for development and tests. Needs Java 17 and Maven, ' +
+    'Starts a real Apache Kafka on this machine for development and tests. Needs Java 25 and Maven 3.10, ' +
       'or Docker or Podman. --secure also needs openssl.',
   )
   .addOption(

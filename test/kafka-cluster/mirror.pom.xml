@@ -1,8 +1,12 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>mmmq</groupId>
+  <parent>
+    <groupId>mmmq</groupId>
+    <artifactId>test-servers</artifactId>
+    <version>1</version>
+    <relativePath>parent.pom.xml</relativePath>
+  </parent>
   <artifactId>mirror-maker</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>

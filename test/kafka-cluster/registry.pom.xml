@@ -1,11 +1,15 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>mmmq</groupId>
+  <parent>
+    <groupId>mmmq</groupId>
+    <artifactId>test-servers</artifactId>
+    <version>1</version>
+    <relativePath>parent.pom.xml</relativePath>
+  </parent>
   <artifactId>schema-registry</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <properties>
-    <apicurio.version>2.3.1.Final</apicurio.version>
+    <apicurio.version>3.3.3</apicurio.version>
   </properties>
   <dependencies>
     <dependency>

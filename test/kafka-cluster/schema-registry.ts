@@ -31,13 +31,19 @@ export class SchemaRegistryServer {
     const { java, jar } = await fetchSchemaRegistry();
     const [cwd, port] = [await mkdtemp(join(tmpdir(), 'mmmq-registry-')), await findPort(undefined)];
     const watchdog = Watchdog.start(cwd);
-    const properties = ['quarkus.http.host=127.0.0.1', `quarkus.http.port=${port}`, `java.io.tmpdir=${cwd}`];
+    const properties = [
+      'quarkus.http.host=127.0.0.1',
+      `quarkus.http.port=${port}`,
+      'quarkus.management.host=127.0.0.1',
+      'quarkus.management.port=0',
+      `java.io.tmpdir=${cwd}`,
+    ];
     const args = [...QUICK_JVM, ...properties.map((each) => `-D${each}`), '-jar', jar];
     const child = watchdog.spawn(java, args, { cwd, output: 'pipe' });
     let log = '';
     for (const stream of [child.stdout, child.stderr])
       stream?.on('data', (chunk: Buffer) => (log = (log + chunk.toString()).slice(-4000)));
-    const url = `http://127.0.0.1:${port}/apis/ccompat/v6`;
+    const url = `http://127.0.0.1:${port}/apis/ccompat/v7`;
     const isOver = async (): Promise<boolean> => child.exitCode !== null || (await fetch(`${url}/subjects`)).ok;
     await eventually('the schema registry starts', isOver, START_LIMIT_MS);
     if (child.exitCode !== null) throw new Error(`the schema registry exited during startup: ${log}`);
@@ -115,7 +121,12 @@ export class SchemaRegistryServer {
   /** Runs the commands of FrameTool.java in one JVM, and returns the result of each. */
   async java(...commands: (readonly [command: 'read' | 'avro' | 'protobuf', ...string[]])[]): Promise<string[]> {
     const { java, jar } = await fetchSchemaRegistry();
-    const program = ['-cp', join(dirname(jar), 'lib/*'), join(kafkaClusterDirectory(), 'FrameTool.java'), this.url];
+    const program = [
+      '-cp',
+      join(dirname(jar), 'lib/main/*'),
+      join(kafkaClusterDirectory(), 'FrameTool.java'),
+      this.url,
+    ];
     const { stdout } = await promisify(execFile)(java, [...QUICK_JVM, ...program, ...commands.flat()]);
     return stdout.trimEnd().split('\n').slice(-commands.length);
   }

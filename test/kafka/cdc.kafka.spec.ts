@@ -190,7 +190,7 @@ describe('change data capture with Debezium', () => {
       consumer = await startNoteConsumer(shop, servers.cluster);
       shop.startWriters();
       await shop.moreWrites(10);
-      expect(await shop.succeed('check')).toContain('ok       plug-in: Debezium 3.7.1.Final');
+      expect(await shop.succeed('check')).toContain('ok       plug-in: Debezium 3.8.0.Final');
 
       expect(await shop.run('shadow')).toMatchObject({
         code: 1,

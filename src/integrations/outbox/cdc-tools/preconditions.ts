@@ -7,6 +7,9 @@ import { databaseChecks } from './database.checks.js';
 import { clusterChecks, type KafkaFacts } from './kafka.checks.js';
 import { outboxChecks } from './outbox.checks.js';
 
+/** Released versions of mmmq were tested with it, so it gets no warning. */
+const EARLIER_DEBEZIUM_VERSION = '3.7.1.Final';
+
 /** Connect 3.7 added stopped connectors, and 3.8 partial updates. */
 const OLDEST_CONNECT = [3, 8] as const;
 
@@ -99,8 +102,8 @@ async function pluginCheck({ connect }: CdcContext): Promise<Check> {
       `Debezium ${plugin.version} may skip rows of a transaction open across a restart`,
       remedy,
     );
-  return plugin.version === DEBEZIUM_VERSION
-    ? passed('plug-in', `Debezium ${DEBEZIUM_VERSION}`)
+  return plugin.version === DEBEZIUM_VERSION || plugin.version === EARLIER_DEBEZIUM_VERSION
+    ? passed('plug-in', `Debezium ${plugin.version}`)
     : warning('plug-in', `Debezium ${plugin.version} is untested`, `${remedy}, or compare with a shadow run`);
 }
 

@@ -2,7 +2,7 @@ import type { ConnectorConfig } from './connect.client.js';
 
 export const CONNECTOR_CLASS = 'io.debezium.connector.postgresql.PostgresConnector';
 /** The release that the tests run against. */
-export const DEBEZIUM_VERSION = '3.7.1.Final';
+export const DEBEZIUM_VERSION = '3.8.0.Final';
 export const ROUTE_SETTING = 'transforms.route.regex';
 
 const TRANSFORMS = 'org.apache.kafka.connect.transforms';
