@@ -18,7 +18,7 @@ const shared = {
       '<rootDir>/test/lanes/transformer.cjs',
       {
         jsc: {
-          target: 'es2023',
+          target: 'es2024',
           parser: { syntax: 'typescript', decorators: true },
           transform: { legacyDecorator: true, decoratorMetadata: true, useDefineForClassFields: false },
           experimental: { keepImportAttributes: true },

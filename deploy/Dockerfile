@@ -1,12 +1,12 @@
 # Build from the repository's root: docker build -f deploy/Dockerfile -t mmmq .
-FROM node:24-slim AS build
+FROM node:26-slim AS build
 WORKDIR /src
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY . .
 RUN npm pack --silent && node deploy/image-manifest.mjs > image.json
 
-FROM node:24-slim
+FROM node:26-slim
 WORKDIR /app
 COPY --from=build /src/image.json package.json
 COPY --from=build /src/mmmq-*.tgz /src/deploy/healthcheck.mjs ./

@@ -11,7 +11,7 @@ const IMPORT_ESM = 'import-esm.cjs';
 
 const SWC_OPTIONS = {
   swcrc: false,
-  jsc: { target: 'es2023', keepClassNames: true, preserveAllComments: true },
+  jsc: { target: 'es2024', keepClassNames: true, preserveAllComments: true },
   module: { type: 'commonjs', importInterop: 'node' },
 };
 

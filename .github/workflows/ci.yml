@@ -20,17 +20,11 @@ jobs:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 24]
     steps:
       # Some tests read released commits.
       - uses: actions/checkout@v7
         with: { fetch-depth: 0, persist-credentials: false }
       - uses: ./.github/actions/tools
-        with:
-          node: ${{ matrix.node }}
       - run: .ci/run
 
   other-systems:
@@ -45,7 +39,7 @@ jobs:
       - uses: actions/checkout@v7
         with: { fetch-depth: 0, persist-credentials: false }
       - uses: actions/setup-node@v7
-        with: { node-version: 24, cache: npm }
+        with: { node-version: 26, cache: npm }
       - run: npm ci
       - run: npm test
 
@@ -61,7 +55,6 @@ jobs:
       - uses: actions/checkout@v7
         with: { fetch-depth: 0, persist-credentials: false }
       - uses: ./.github/actions/tools
-        with: { node: 24 }
       - run: sudo apt-get install -y --no-install-recommends buildah prometheus wine wine64 binutils
       - name: Install the validators of deploy/
         run: |
@@ -85,7 +78,6 @@ jobs:
       - uses: actions/checkout@v7
         with: { fetch-depth: 0, persist-credentials: false }
       - uses: ./.github/actions/tools
-        with: { node: 24 }
       - uses: actions/download-artifact@v4
         with: { path: reports/shards }
       - name: Join the results of the shards
@@ -103,5 +95,5 @@ jobs:
       - uses: actions/checkout@v7
         with: { persist-credentials: false }
       - uses: actions/setup-node@v7
-        with: { node-version: 24 }
+        with: { node-version: 26 }
       - run: npm run check:audit

@@ -9,7 +9,6 @@ import { FULL, TINY, type Scale } from '../harness/scale.js';
 import { Workbench } from '../harness/workbench.js';
 import { BENCHMARKS, DEFAULT_BENCHMARKS, NEEDED_PEERS } from './benchmarks/index.js';
 import { clientTable } from './clients/descriptions.js';
-import { MISSING_BOSS_12 } from './jobs/fleet-options.js';
 import { PEER_OPTIONS, type PeerOptions } from './options.js';
 import { startPeers } from './servers/start-peers.js';
 import { nameOf, PEERS, type Missing, type Subject } from './servers/subject.js';
@@ -59,14 +58,10 @@ async function main(): Promise<void> {
   stopOnSignals(() => bench.clear());
   const measured: Measured[] = [];
   try {
-    const { subjects, missing: missingServers } = await startPeers(
+    const { subjects, missing } = await startPeers(
       bench,
       benchmarks.flatMap((name) => NEEDED_PEERS[name] ?? PEERS),
     );
-    const missing = [...missingServers];
-    const usesBoss12 =
-      benchmarks.includes('fleet') || (benchmarks.includes('handlers') && own.engineCommitMs !== undefined);
-    if (usesBoss12 && MISSING_BOSS_12 !== undefined) missing.push(MISSING_BOSS_12);
     printPeers(subjects, missing);
     for (const name of benchmarks) {
       const benchmark = BENCHMARKS[name]?.(subjects, own);

@@ -44,8 +44,7 @@ async function runConsole(given: string | undefined, command: Command, surroundi
     port: Number(options.port ?? 0),
     onAction: (act, subject) => void print(`${new Date().toISOString()} ${act} ${subject}`).catch(() => undefined),
   });
-  let stop!: () => void;
-  const stopped = new Promise<void>((onStop) => (stop = onStop));
+  const { promise: stopped, resolve: stop } = Promise.withResolvers<unknown>();
   for (const signal of STOP_SIGNALS) process.on(signal, stop);
   try {
     await print(

@@ -11,7 +11,7 @@ const LINE_BREAK = /\r\n?|\n/g;
 const SURROGATE_PAIR = /[\u{10000}-\u{10ffff}]/gu;
 
 /**
- * The errors of `JSON.parse` would not do: they have no line on Node 20, and may quote a secret from the input.
+ * The errors of `JSON.parse` would not do: some have no line, and they may quote a secret from the input.
  * @param bytes valid UTF-8
  * @returns undefined if the bytes are exactly one JSON value
  */

@@ -116,8 +116,8 @@ class ProgressBar implements Progress {
 
 /**
  * If stdout is a file, Node treats a partial write as complete. A separate write stream writes everything or reports an
- * error. Any stdout that is not a file is a Socket. Do not test this with `fstat`: after an `fstat` of a pipe, Node 20
- * leaves symlinks in module paths unresolved and cannot find their imports.
+ * error. Any stdout that is not a file is a Socket. Do not test this with `fstat`: after an `fstat` of a pipe, Node may
+ * leave symlinks in module paths unresolved, and then cannot find their imports.
  */
 function standardOutput(): Output {
   const output: Output & { readonly fd: number } = process.stdout;

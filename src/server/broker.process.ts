@@ -4,7 +4,6 @@ import { NestFactory } from '@nestjs/core';
 import type { NestExpressApplication } from '@nestjs/platform-express';
 import type { Server } from 'node:http';
 import { Server as HttpsServer } from 'node:https';
-import { setFlagsFromString } from 'node:v8';
 import { AppModule } from '../app.module.js';
 import { type BrokerSettings, withKebabNames } from '../broker/settings/index.js';
 import { settingsConfiguration } from '../broker/settings/standalone/index.js';
@@ -40,19 +39,12 @@ const REPEATED_SIGNAL_MS = 500;
 export const STOP_MARGIN_MS = 15_000;
 
 /**
- * Heap growth allowed before a full GC. In Node 20 and 22, V8 makes this very small after 30 s of idle time and keeps
- * it under load. It then collects fifteen times a second, and batches take twice as long.
- */
-const HEAP_GROWTH_PERCENT = 200;
-
-/**
  * Runs the standalone broker. It prints one line when ready, or one message if startup fails. On SIGTERM or SIGINT it
  * drains and exits with 0. On an uncaught error it exits with 1.
  *
  * A signal during startup exits immediately: startup may take minutes and is crash-safe at every point.
  */
 export async function runBroker(signals: StopSignals): Promise<void> {
-  configureHeapGrowth();
   // Also receives unhandled rejections.
   process.on('uncaughtException', (error) => exitWithError(error));
   // A closed log stream must not stop deliveries.
@@ -102,13 +94,6 @@ function configureServer(
   if (server instanceof HttpsServer) certificate?.keepCurrent(server);
   limitConnections(server, maxConnections);
   return server;
-}
-
-/** Skipped if the operator set the flag, and from Node 24 on, which does not need it. */
-function configureHeapGrowth(): void {
-  const isSet = process.execArgv.some((argument) => /^--heap.growing.percent/.test(argument));
-  if (!isSet && Number.parseInt(process.versions.node) < 24)
-    setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
 }
 
 function urlOf(server: Server, certificate: ServerCertificate | undefined): string {

@@ -13,7 +13,7 @@ import { itContinuesTheJobs, JOB_API } from './stored-jobs.js';
 const temporaryDirectory = temporaryDirectories();
 const copy = async (commit: string) => copyFixture(`${commit}/file-jobs`, await temporaryDirectory());
 
-// Node 20 cannot read a release's index. job-index.spec.ts needs a Node that can.
+// job-index.spec.ts checks how a release's index is read.
 describe.each(['980e7da0', ...JOB_ROW_RELEASES])('the jobs that %s left in a directory after kill -9', (commit) => {
   itContinuesTheJobs(`${commit}/file-jobs.json`, async () => {
     const dir = await copy(commit);

@@ -15,7 +15,6 @@ let index: string;
 let warnings: string[];
 
 beforeEach(() => {
-  if (process.getBuiltinModule('node:sqlite') === undefined) throw new Error('this spec needs Node 24');
   warnings = [];
   jest.spyOn(processLogger, 'warn').mockImplementation((message: string) => void warnings.push(message));
 });

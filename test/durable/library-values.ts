@@ -51,7 +51,8 @@ const mongoose = (name: string): Library => ({
 
 export const LIBRARIES: Readonly<Record<string, Library>> = {
   'Mongoose 7': mongoose('mongoose-7'),
-  'Mongoose 8': mongoose('mongoose'),
+  'Mongoose 8': mongoose('mongoose-8'),
+  'Mongoose 9': mongoose('mongoose'),
   Prisma: {
     sample() {
       const { Decimal } = require('@prisma/client/runtime/client');

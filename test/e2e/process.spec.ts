@@ -11,9 +11,6 @@ import { RawHttp } from '../support/raw-http.js';
 import { snapshot, temporaryDirectories } from '../support/temporary-directory.js';
 import { silence, status, TestConsumer } from '../support/test-consumer.js';
 
-/** Node 24 does not need the setting, and its V8 does not log the heap growth factor. */
-const describeWithGrowth = Number.parseInt(process.versions.node) < 24 ? describe : describe.skip;
-
 /** Number of startups to interrupt, at moments spread over the startup time. */
 const INTERRUPTED_STARTUPS = 10;
 
@@ -356,20 +353,5 @@ describe('the broker process', () => {
     expect(Object.keys(await snapshot(join(cwd, 'elsewhere')))).toContain(
       'messages/order.created/0000000000000000000.mmm',
     );
-  });
-});
-
-describeWithGrowth('the heap of the broker process', () => {
-  it.each([
-    ['to three times the live size', [], '3.0'],
-    ['as the operator configures', ['--heap-growing-percent=50'], '1.5'],
-  ])('grows %s', async (_how, nodeArguments, factor) => {
-    const broker = await start({ cwd: await newDirectory(), nodeArguments: ['--trace-gc-verbose', ...nodeArguments] });
-    const outputStart = broker.output.length;
-    const body = JSON.stringify(Array.from({ length: 10_000 }, (_, content) => ({ topic: 'order.created', content })));
-    const batch = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
-    while (!broker.output.includes('[HeapController] Limit:', outputStart))
-      expect((await fetch(`${broker.url}/messages/batch`, batch)).status).toBe(200);
-    expect(/\[HeapController\] Limit: .* \((\d\.\d)\)/.exec(broker.output.slice(outputStart))?.[1]).toBe(factor);
   });
 });

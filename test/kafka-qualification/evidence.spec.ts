@@ -7,9 +7,7 @@ import { installedClientVersion } from '../../src/kafka/protocol/index.js';
 import { provenSourcesSha256 } from './proven-sources.js';
 
 const ROOT = join(import.meta.dirname, '../..');
-const RENEW =
-  'run "npm run kafka:qualify", with each version of the client (2.12.1 needs Node.js 22 or later), ' +
-  'and commit src/kafka/cards/evidence.json';
+const RENEW = 'run "npm run kafka:qualify", with each version of the client, and commit src/kafka/cards/evidence.json';
 
 describe('the qualification evidence', () => {
   it('matches the current cards, settings and envelope, and covers the installed client [K103]', () => {

@@ -57,7 +57,6 @@ const OVER_SOCKETS = [
 ];
 /** Loads the source into the TypeScript compiler. The gate runs it in the package lane. */
 const RELEASED_TYPES = 'test/compatibility/types.spec.ts';
-/** Needs `node:sqlite`. */
 const RELEASED_INDEX = 'test/compatibility/job-index.spec.ts';
 /** Compiles a release from the clone's history. */
 const RELEASED_PROCESSES = 'test/compatibility/released-processes.spec.ts';
@@ -139,7 +138,7 @@ export const LANES = {
       POSTGRES_SPECS,
       KAFKA_SPECS,
     ],
-    // Each spec loads its modules again. With Node 20's small young generation, they are copied many times.
+    // Each spec loads its modules again. With a small young generation, they are copied many times.
     nodeFlags: ['--min-semi-space-size=64', '--max-semi-space-size=64'],
   },
   e2e: {
@@ -175,7 +174,6 @@ export const LANES = {
   index: {
     include: ['test/job-index/', RELEASED_INDEX],
     builds: ['package'],
-    needs: ['sqlite'],
   },
   postgres: {
     include: ['test/outbox/', 'test/postgres/', 'test/staging-table/', POSTGRES_SPECS],

@@ -1,4 +1,4 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ export async function installKafka() {
 
 /**
  * Each function prepares one need of a lane, and throws an error that says what to install if it is missing. It may
- * return variables for the specs, the Node that runs them, and a function that cleans up.
+ * return variables for the specs, and a function that cleans up.
  */
 const NEEDS = {
   /** Each spec creates its own databases in it. */
@@ -33,16 +33,6 @@ const NEEDS = {
     const { findPgBouncer } = await import('../postgres/dist/postgres/local-pgbouncer.js');
     await findPgBouncer();
     return {};
-  },
-
-  /** Runs the lane on a Node that has `node:sqlite`. */
-  async sqlite() {
-    const second = process.env.MMMQ_TEST_SECOND_NODE;
-    const hasSqlite = (node) => spawnSync(node, ['-e', 'require("node:sqlite")']).status === 0;
-    const node = [process.execPath, ...(second ? [second] : [])].find(hasSqlite);
-    if (node === undefined)
-      throw new Error('this lane needs Node 24: run it there, or set MMMQ_TEST_SECOND_NODE to it');
-    return { node };
   },
 
   /** The package as a release packs it. */
@@ -73,18 +63,16 @@ const prepared = new Map();
 
 /**
  * Builds what a lane needs and starts its servers. Each need is prepared once per run, so that lanes share a server.
- * @returns the Node, its flags and the variables for the lane's specs
+ * @returns Node's flags and the variables for the lane's specs
  */
 export async function prepareLane(name) {
   const { needs = [], builds = [], nodeFlags = [] } = LANES[name];
   // The project of PostgreSQL counts the package as an input, so the builds come first.
   for (const step of builds) build(step);
-  const runtime = { node: process.execPath, nodeFlags, env: {} };
+  const runtime = { nodeFlags, env: {} };
   for (const need of needs) {
     if (!prepared.has(need)) prepared.set(need, await NEEDS[need]());
-    const { node = runtime.node, env } = prepared.get(need);
-    runtime.node = node;
-    Object.assign(runtime.env, env);
+    Object.assign(runtime.env, prepared.get(need).env);
   }
   return runtime;
 }

@@ -17,9 +17,9 @@ class Worker {
   #ending;
   #onReply;
 
-  constructor(node, nodeFlags, env) {
+  constructor(nodeFlags, env) {
     const execArgv = ['--experimental-vm-modules', ...nodeFlags];
-    this.#child = fork(WORKER, { execPath: node, execArgv, env, silent: true });
+    this.#child = fork(WORKER, { execArgv, env, silent: true });
     this.#child.stdout.on('data', (chunk) => process.stdout.write(chunk));
     this.#child.stderr.on('data', (chunk) => process.stderr.write(chunk));
     // Jest's own messages, about single tests, are arrays.
@@ -76,10 +76,10 @@ export class WorkerPool {
   }
 
   /** @returns Jest's result of the spec */
-  async run({ path, context }, { node, nodeFlags, env }) {
-    const kind = [node, ...nodeFlags].join(' ');
+  async run({ path, context }, { nodeFlags, env }) {
+    const kind = nodeFlags.join(' ');
     const used = measuresHeap(path) ? undefined : this.#takeIdle(kind);
-    const worker = used ?? new Worker(node, nodeFlags, env);
+    const worker = used ?? new Worker(nodeFlags, env);
     const job = { path, config: context.config, globalConfig: this.#globalConfig, context: {} };
     const { result, error, heapBytes } = await worker.ask({ job, env, resolver: this.#resolver });
     if (worker.isAlive && heapBytes < this.#globalConfig.workerIdleMemoryLimit) this.#idle.set(worker, kind);

@@ -5,8 +5,6 @@ import { expect, it } from '@jest/globals';
 import { build } from '../../scripts/steps.mjs';
 import { ROOT, SETS } from './library-set.js';
 
-/** MikroORM 7, Kysely 0.29 and Prisma 8 need it. */
-const NEWEST_NODE_MAJOR = 22;
 const HANG_MS = 900_000;
 const SPECS = [
   'test/postgres/transaction-races.spec.ts',
@@ -29,17 +27,9 @@ const LIBRARIES = {
   newest: ['TypeORM', 'MikroORM', 'Kysely', 'Prisma 8'],
 };
 
-function nodeFor(set: string): string {
-  if (set === 'oldest' || Number.parseInt(process.versions.node) >= NEWEST_NODE_MAJOR) return process.execPath;
-  const second = process.env['MMMQ_TEST_SECOND_NODE'];
-  if (!second) throw new Error('this test needs Node 24: run it there, or set MMMQ_TEST_SECOND_NODE to it');
-  return second;
-}
-
 it.each(SETS)(
   'jobs, publishes, the outbox and the inbox work with the %s version of each library',
   async (set) => {
-    const node = nodeFor(set);
     build(`${set} libraries`);
     const jest = [
       '--experimental-vm-modules',
@@ -50,7 +40,7 @@ it.each(SETS)(
       join(ROOT, 'jest.config.mjs'),
     ];
     const { stdout } = await promisify(execFile)(
-      node,
+      process.execPath,
       [...jest, '-t', TESTS, '--runTestsByPath', ...SPECS.map((spec) => join(ROOT, spec))],
       {
         // MikroORM 6 compares its version with the packages of this folder.

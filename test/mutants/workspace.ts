@@ -93,9 +93,7 @@ export class Workspace {
       '--runTestsByPath',
       path,
     ];
-    // The index of job queues needs node:sqlite.
-    const node = path.startsWith('test/job-index/') ? process.env['MMMQ_TEST_SECOND_NODE'] : undefined;
-    const ended = await this.run(limitMs, args, outcomeOf, node);
+    const ended = await this.run(limitMs, args, outcomeOf);
     return ended === 'ended' ? { kind: 'broken', what: 'jest exited without reporting a result' } : ended;
   }
 
@@ -119,9 +117,8 @@ export class Workspace {
     limitMs: number,
     args: readonly string[],
     toOutcome?: (report: Report) => Outcome,
-    node: string = process.execPath,
   ): Promise<Outcome | 'ended'> {
-    const child = spawn(node, args, {
+    const child = spawn(process.execPath, args, {
       cwd: this.dir,
       env: { MMMQ_TEST_WAIT_MS: String(WAIT_LIMIT_MS), ...process.env },
       detached: true,

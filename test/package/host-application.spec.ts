@@ -6,7 +6,7 @@ import { pack, REPOSITORY } from './installed-package.js';
 import { COMMAND_TIMEOUT_MS, INSTALL_TIMEOUT_MS, NestApplication } from './nest-application.js';
 
 const NEST = ['@nestjs/common@12', '@nestjs/core@12', '@nestjs/platform-express@12', '@nestjs/swagger@12'];
-const PACKAGES = [...NEST, '@sentry/nestjs@11', 'typescript@6', '@types/node@24'];
+const PACKAGES = [...NEST, '@sentry/nestjs@11', 'typescript@6', '@types/node@26'];
 const GUIDE = join(REPOSITORY, 'docs/start/configuration.md');
 /** What the listener's errors must lead to, whatever else the application has. */
 const OUTCOME = {

@@ -139,11 +139,11 @@ export class NestApplication {
    */
   async run(
     [command = '', ...words]: readonly string[],
-    { node = process.execPath, cwd = this.dir, timeoutMs = COMMAND_TIMEOUT_MS } = {},
+    { cwd = this.dir, timeoutMs = COMMAND_TIMEOUT_MS } = {},
   ): Promise<{ stdout: string; stderr: string }> {
     const env = {
       ...process.env,
-      PATH: [dirname(node), process.env['PATH']].join(delimiter),
+      PATH: [dirname(process.execPath), process.env['PATH']].join(delimiter),
       PORT: String(await freePort()),
       DATABASE_URL: this.databaseUrl,
       NODE_OPTIONS: '',

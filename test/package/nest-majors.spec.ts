@@ -13,10 +13,6 @@ import { TestConsumer } from '../support/test-consumer.js';
 import { pack, REPOSITORY } from './installed-package.js';
 import { INSTALL_TIMEOUT_MS, MAIN_OUTPUT, NestApplication, OLDER_PEERS } from './nest-application.js';
 
-/** The Node that runs this spec, and the one that MMMQ_TEST_SECOND_NODE names. */
-const NODES = [process.execPath, process.env['MMMQ_TEST_SECOND_NODE'] ?? '']
-  .filter((node) => node !== '')
-  .map((node) => ({ node, version: execFileSync(node, ['-p', 'process.versions.node'], { encoding: 'utf8' }).trim() }));
 const MAJORS = [10, 11, 12];
 const TESTS_IN_APPLICATION = 24;
 const TEST_E2E = ['npm', 'run', 'test:e2e', '--', '--testTimeout=60000'];
@@ -42,10 +38,6 @@ const WRAPPED = ['BeforeShutdown', 'Bootstrap', 'Destroy', 'Init', 'Shutdown'].m
 const NOT_BUNDLED = ['@nestjs/microservices', '@nestjs/websockets'];
 const REQUIRE_IN_ESM = `import { createRequire as newRequire } from 'node:module';
   const require = newRequire(import.meta.url);`;
-
-/** Nest 12 is an ES module, which Jest can require only on Node 24.9 or later. */
-const canJestRequire = (major: number, nodeVersion: string): boolean =>
-  major < 12 || nodeVersion.localeCompare('24.9', 'en', { numeric: true }) >= 0;
 
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();
@@ -89,42 +81,36 @@ describe.each(MAJORS)('an application from "nest new" of Nest %i', (major) => {
   }, INSTALL_TIMEOUT_MS);
 
   // The gate runs every case for one major, and one supertest test for each of the others.
-  const jestNodes = NODES.filter(({ version }) => canJestRequire(major, version));
-  const hasEveryCase = oneInGate(MAJORS).includes(major) || jestNodes.length === 0;
+  const hasEveryCase = oneInGate(MAJORS).includes(major);
 
-  for (const { node, version } of oneInGate(jestNodes))
-    it(`passes a supertest test under Jest on Node ${version}`, async () => {
-      const { stderr } = await app.run(TEST_E2E, { node });
-      expect(stderr).toContain(`${TESTS_IN_APPLICATION} passed, ${TESTS_IN_APPLICATION} total`);
-    });
+  it('passes a supertest test under Jest', async () => {
+    const { stderr } = await app.run(TEST_E2E);
+    expect(stderr).toContain(`${TESTS_IN_APPLICATION} passed, ${TESTS_IN_APPLICATION} total`);
+  });
 
   if (!hasEveryCase) return;
 
-  for (const { node, version } of NODES) {
-    it(`stores and delivers a message with the mmmq command on Node ${version}`, async () => {
-      const consumer = await TestConsumer.start();
-      try {
-        const cwd = await newDirectory();
-        const dispatchers = [{ name: 'orders', host: consumer.url, patterns: ['**'] }];
-        await writeFile(join(cwd, 'mmmq.yaml'), JSON.stringify({ mmmq: { dispatchers } }));
-        const broker = start(join(app.dir, 'node_modules/.bin/mmmq'), {
-          cwd,
-          arguments: ['start', '--port', '0', '--admin-port', '0', '--config', 'mmmq.yaml'],
-          // Replaces the Node that would run the program.
-          under: ['sh', '-c', 'shift && exec "$0" "$@"', node],
-        });
-        const [, url] = await broker.printed(/mmmq is ready on (\S+)/);
-        const headers = { 'content-type': 'application/json' };
-        await fetch(`${url}/messages`, { method: 'POST', headers, body: '{"topic":"order.created","content":1}' });
-        expect(await consumer.until((all) => all.length > 0)).toMatchObject([{ topic: 'order.created' }]);
-        const [, adminUrl] = await broker.printed(/the console is at (\S+)\/console/);
-        expect(await (await fetch(`${adminUrl}/admin/v1/overview`)).json()).toMatchObject({ published: 1 });
-        expect([await broker.end(), broker.errors]).toEqual([{ code: 0, signal: null }, '']);
-      } finally {
-        await consumer.stop();
-      }
-    });
-  }
+  it('stores and delivers a message with the mmmq command', async () => {
+    const consumer = await TestConsumer.start();
+    try {
+      const cwd = await newDirectory();
+      const dispatchers = [{ name: 'orders', host: consumer.url, patterns: ['**'] }];
+      await writeFile(join(cwd, 'mmmq.yaml'), JSON.stringify({ mmmq: { dispatchers } }));
+      const broker = start(join(app.dir, 'node_modules/.bin/mmmq'), {
+        cwd,
+        arguments: ['start', '--port', '0', '--admin-port', '0', '--config', 'mmmq.yaml'],
+      });
+      const [, url] = await broker.printed(/mmmq is ready on (\S+)/);
+      const headers = { 'content-type': 'application/json' };
+      await fetch(`${url}/messages`, { method: 'POST', headers, body: '{"topic":"order.created","content":1}' });
+      expect(await consumer.until((all) => all.length > 0)).toMatchObject([{ topic: 'order.created' }]);
+      const [, adminUrl] = await broker.printed(/the console is at (\S+)\/console/);
+      expect(await (await fetch(`${adminUrl}/admin/v1/overview`)).json()).toMatchObject({ published: 1 });
+      expect([await broker.end(), broker.errors]).toEqual([{ code: 0, signal: null }, '']);
+    } finally {
+      await consumer.stop();
+    }
+  });
 
   describe('that was not written for mmmq', () => {
     const platforms = ['Express', 'Fastify', ...(major < 12 ? [] : ['Node'])];
@@ -165,8 +151,7 @@ describe.each(MAJORS)('an application from "nest new" of Nest %i', (major) => {
 
   it('compiles with tsc and runs', async () => {
     await app.run(['npx', 'tsc']);
-    for (const { node } of NODES)
-      expect(JSON.parse((await app.run([node, 'dist/src/main.js'])).stdout)).toEqual(MAIN_OUTPUT);
+    expect(JSON.parse((await app.run(['node', 'dist/src/main.js'])).stdout)).toEqual(MAIN_OUTPUT);
   });
 
   it('runs from swc, and from a bundle in a folder without packages', async () => {
@@ -206,27 +191,24 @@ describe.each(MAJORS)('an application from "nest new" of Nest %i', (major) => {
         queues = await app.withQueues(type);
       });
 
-      for (const { node, version } of NODES) {
-        it(`runs jobs, events and a flow without ioredis on Node ${version}`, async () => {
-          expect(existsSync(join(app.dir, 'node_modules/ioredis'))).toBe(false);
-          const { stdout, stderr } = await queues.run([node, 'dist/main.js', await newDirectory()]);
-          expect([JSON.parse(stdout), stderr]).toEqual([QUEUES_OUTPUT, '']);
-        });
+      it('runs jobs, events and a flow without ioredis', async () => {
+        expect(existsSync(join(app.dir, 'node_modules/ioredis'))).toBe(false);
+        const { stdout, stderr } = await queues.run(['node', 'dist/main.js', await newDirectory()]);
+        expect([JSON.parse(stdout), stderr]).toEqual([QUEUES_OUTPUT, '']);
+      });
 
-        it(`runs the same queues under MmmqModule on Node ${version}`, async () => {
-          const { stdout, stderr } = await queues.run([node, 'dist/shop.js', await newDirectory()]);
-          expect([JSON.parse(stdout), stderr]).toMatchObject([SHOP_OUTPUT, '']);
-        });
+      it('runs the same queues under MmmqModule', async () => {
+        const { stdout, stderr } = await queues.run(['node', 'dist/shop.js', await newDirectory()]);
+        expect([JSON.parse(stdout), stderr]).toMatchObject([SHOP_OUTPUT, '']);
+      });
 
-        if (type === 'module' || canJestRequire(major, version))
-          it(`passes tests in parallel workers of Jest on Node ${version}`, async () => {
-            const flags = major === 11 && type === 'commonjs' ? [] : ['--experimental-vm-modules'];
-            const jest = join(app.dir, 'node_modules/jest/bin/jest.js');
-            const { stderr } = await queues.run([node, ...flags, jest, '--transform={}', ...JEST_IN_WORKERS]);
-            expect(stderr).toContain('8 passed, 8 total');
-            expect(stderr).not.toContain('failed to exit');
-          });
-      }
+      it('passes tests in parallel workers of Jest', async () => {
+        const flags = major === 11 && type === 'commonjs' ? [] : ['--experimental-vm-modules'];
+        const jest = join(app.dir, 'node_modules/jest/bin/jest.js');
+        const { stderr } = await queues.run(['node', ...flags, jest, '--transform={}', ...JEST_IN_WORKERS]);
+        expect(stderr).toContain('8 passed, 8 total');
+        expect(stderr).not.toContain('failed to exit');
+      });
 
       if (major === 12 && type === 'module')
         it('passes the same tests under Vitest', async () => {
@@ -261,7 +243,6 @@ describe.each(MAJORS)('an application from "nest new" of Nest %i', (major) => {
   if (major === 12)
     it('passes the supertest test under Vitest as ES modules', async () => {
       const esm = await app.asEsModules();
-      for (const { node } of NODES)
-        expect((await esm.run(TEST_E2E, { node })).stdout).toContain(`Tests  ${TESTS_IN_APPLICATION} passed`);
+      expect((await esm.run(TEST_E2E)).stdout).toContain(`Tests  ${TESTS_IN_APPLICATION} passed`);
     });
 });

@@ -14,9 +14,9 @@ const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
 const startServer = servers();
 const newDirectory = temporaryDirectories();
 
-/** Fills a stand-in for `node:24-slim` with this machine's Node, npm and shell, so that no image registry is needed. */
+/** Fills a stand-in for `node:26-slim` with this machine's Node, npm and shell, so that no image registry is needed. */
 async function fillBaseImage(root: string): Promise<void> {
-  const node = realpathSync(process.env['MMMQ_TEST_SECOND_NODE'] ?? process.execPath);
+  const node = realpathSync(process.execPath);
   const copy = (from: string, to = from) => cp(from, join(root, to), { recursive: true, dereference: true });
   const libraries = new Set((await run(['ldd', node, ...TOOLS])).stdout.match(/(?<=\s)\/\S+(?= \(0x)/g));
   const libc = dirname([...libraries].find((path) => basename(path) === 'libc.so.6'));
@@ -52,7 +52,7 @@ it('buildah builds an image that stores a message as user 1000, is healthy and s
     'npm_config_prefer_offline=true',
   ];
   await buildah('config', ...baseEnv.map((each) => `--env=${each}`), base);
-  await buildah('commit', '--rm', base, 'localhost/node:24-slim');
+  await buildah('commit', '--rm', base, 'localhost/node:26-slim');
   const cache = await npmSetting('cache');
   await buildah(
     ...'build --isolation chroot --pull-never --format docker --ignorefile deploy/Dockerfile.dockerignore'.split(' '),

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { delimiter, dirname, join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { beforeAll, describe, expect, it } from '@jest/globals';
 import { REPOSITORY } from '../package/installed-package.js';
 import { applications } from './support/applications.js';
@@ -49,13 +49,6 @@ function documented(start: string): string[] {
   const line = LINES.find((each) => each.startsWith(start));
   if (line === undefined) throw new Error(`the docs have no line that starts with "${start}"`);
   return line.split(' ');
-}
-
-/** Nest's CLI supports Node 22 and later. On Node 20 it happens to run, but not under Plug'n'Play. */
-function nodeForNestCli(): string {
-  const node = Number.parseInt(process.versions.node) >= 22 ? process.execPath : process.env['MMMQ_TEST_SECOND_NODE'];
-  if (node === undefined) throw new Error('nest add needs Node 24: run it there, or set MMMQ_TEST_SECOND_NODE to it');
-  return node;
 }
 
 const application = applications();
@@ -114,8 +107,7 @@ describe.each([
       const cwd = await application.empty(NEST_APPLICATION);
       // Only the package, as `nest add` itself would install it from a registry.
       await install(cwd, documented(add.join(' ')).slice(0, 3));
-      const PATH = [dirname(nodeForNestCli()), env['PATH']].join(delimiter);
-      await run([...exec, 'nest', 'add', 'mmmq', '--skip-install'], { cwd, env: { ...env, PATH } });
+      await run([...exec, 'nest', 'add', 'mmmq', '--skip-install'], { cwd, env });
       expect(await outputOf(cwd, 'src/main')).toContain('order 7 was created');
     },
     TIMEOUT_MS,

@@ -2,14 +2,13 @@ import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { ErrorCode } from '../../src/foundation/core/index.js';
 import { DEFAULT_LIMITS, type NewJob } from '../../src/jobs/queues/model/index.js';
 import { Replay } from '../../src/jobs/queues/store/log/index.js';
-import { hasSqlite } from '../../src/jobs/queues/store/row-index/index.js';
 import { heapAfterCollection } from '../support/heap.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { smallHeaps } from './support/small-heap.js';
 import { finishOf, newJob, QUEUE, ScriptedLog, TAKER, TestStore } from './support/store-fixture.js';
 
 const newDirectory = temporaryDirectories();
-const { start, finish } = smallHeaps(...(hasSqlite() ? ['--no-experimental-sqlite'] : []));
+const { start, finish } = smallHeaps('--no-experimental-sqlite');
 const LIMIT = { code: ErrorCode.QUEUE_LIMIT };
 const TEXT = '"a text that is too long to stay in its row"';
 

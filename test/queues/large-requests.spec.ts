@@ -69,7 +69,8 @@ describe('a broker with a heap of 256 MB', () => {
   }, opened);
 
   it('gives a released client all jobs, and a clear refusal for what it cannot read in pages', async () => {
-    const [{ url }, library] = await Promise.all([startBroker(await newDirectory()), releasedBullmq('980e7da0')]);
+    const dir = await newDirectory();
+    const [{ url }, library] = await Promise.all([startBroker(dir), releasedBullmq('980e7da0')]);
     const queue = opened.keep(new Queue('mail', { connection: mmmqConnection({ url }) }));
     const [job] = await Promise.all(times(20, () => queue.add('large', textOf(MIB))));
     await Promise.all(times(20, () => job.log(textOf(MIB))));

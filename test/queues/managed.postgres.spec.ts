@@ -96,7 +96,8 @@ describe('a limit on connections', () => {
       for (const text of 'abc') await log.append([Buffer.from(text)]);
       expect(await readTexts(log)).toEqual(['a', 'b', 'c']);
     };
-    await Promise.all([addToSixQueues(await open(role.url)), ...Array.from('uvwxyz', publish)]);
+    const queues = await open(role.url);
+    await Promise.all([addToSixQueues(queues), ...Array.from('uvwxyz', publish)]);
     expect(logged.filter((line) => line.includes('failed'))).toEqual([]);
   });
 

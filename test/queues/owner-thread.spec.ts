@@ -329,7 +329,7 @@ describe("the owner's thread", () => {
     const first = await app.start('first');
     await first.run('fill', 60_000);
     await first.run('close');
-    // Node 24 would read only the end of the log.
+    // With the index, it would read only the end of the log.
     await rm(join(app.dir, '.mmmq.jobs'), { recursive: true, force: true });
     const owner = app.launch('a', { hasSlowReplay: true, lockWaitMs: 0 });
     await app.seen(/a reads/);

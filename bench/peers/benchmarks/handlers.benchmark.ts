@@ -7,7 +7,7 @@ import { interleaved, mapSubjects, oneByOne } from '../../harness/rounds.js';
 import { ratioOf, seriesOf } from '../../harness/statistics.js';
 import type { Workbench } from '../../harness/workbench.js';
 import { flushAll, withRedis } from '../clients/redis-connection.js';
-import { MISSING_BOSS_12, SYSTEMS } from '../jobs/fleet-options.js';
+import { SYSTEMS } from '../jobs/fleet-options.js';
 import type { JobSystem } from '../jobs/member.js';
 import type { Subject } from '../servers/subject.js';
 import { delayCommits } from './fleet.benchmark.js';
@@ -159,7 +159,7 @@ async function onPostgres(bench: Workbench, subjects: readonly Subject[], commit
     await delayCommits(url, commitMs);
     return compare(bench, {
       [OURS]: { store: url, count: HANDLERS },
-      ...(MISSING_BOSS_12 === undefined && { [BOSS]: { kind: 'pg-boss-12', url } }),
+      [BOSS]: { kind: 'pg-boss-12', url },
       [DBOS]: { kind: 'dbos', url },
     });
   };

@@ -46,8 +46,9 @@ export async function throughProxy<Figures extends { readonly period: Period }>(
   while (idle.length < IDLE_PINGS) idle.push(await ping());
   const done = new AbortController();
   const pings: Period[] = [];
+  const forwarded = await proxy.call('forward', port);
   const [rounds] = await Promise.all([
-    measure(await proxy.call('forward', port)).finally(() => done.abort()),
+    measure(forwarded).finally(() => done.abort()),
     (async () => {
       while (!done.signal.aborted) pings.push(await ping());
     })(),

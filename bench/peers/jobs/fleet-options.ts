@@ -1,5 +1,4 @@
 import { positiveInteger, type OwnOptions } from '../../harness/command-line.js';
-import type { Missing } from '../servers/subject.js';
 
 /** The label of each system in the tables, keyed by its name on the command line. */
 export const SYSTEMS = {
@@ -42,14 +41,6 @@ const WITH_TRANSACTIONS: readonly SystemName[] = ['postgres', 'pg-boss-12', 'pg-
 /** The limit of PostgreSQL's `commit_delay`. */
 const MAX_COMMIT_MS = 100;
 const WORKER_COUNTS = [2, 6, 12];
-/** From the `engines` of its package. */
-const BOSS_12_NODE = '22.12';
-
-/** Set if this Node is too old for pg-boss 12. Running it alone on another Node would distort the comparison. */
-export const MISSING_BOSS_12: Missing | undefined =
-  process.versions.node.localeCompare(BOSS_12_NODE, 'en', { numeric: true }) < 0
-    ? { name: SYSTEMS['pg-boss-12'], needs: `Node ${BOSS_12_NODE} or later, but this is ${process.versions.node}` }
-    : undefined;
 
 export const FLEET_OPTIONS: OwnOptions<FleetOptions> = {
   benchmark: 'fleet',
@@ -80,8 +71,6 @@ export const FLEET_OPTIONS: OwnOptions<FleetOptions> = {
     const roundTripMs = typeof roundTrip === 'string' ? positiveInteger('round-trip', roundTrip) : undefined;
     const whyNot = (name: SystemName): string | undefined => {
       if (!NAMES.includes(name)) return `unknown system ${name}`;
-      if (name === 'pg-boss-12' && MISSING_BOSS_12 !== undefined)
-        return `the system ${name} needs ${MISSING_BOSS_12.needs}`;
       if (roundTripMs !== undefined && name === 'dir')
         return '--round-trip does not apply to the system dir, which has no server';
       if (commitMs !== undefined && !ON_POSTGRES.includes(name))

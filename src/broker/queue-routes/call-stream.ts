@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { clearInterval, monotonicMs, setInterval, setTimeout, WaitEnd } from '../../foundation/common/async/index.js';
 import { type HttpAnswer, onClose } from '../../foundation/common/http/index.js';
 import { JOB_STREAM_TYPE } from '../../foundation/core/index.js';
@@ -42,7 +42,7 @@ export class CallStream {
     const endsAtMs = monotonicMs() + MAX_LIFETIME_MS;
     const timer = setInterval(() => {
       // An application may close its server without Nest's hooks.
-      const isListening = (socket as { server?: Server }).server?.listening !== false;
+      const isListening = socket.server?.listening !== false;
       if (!isListening || monotonicMs() > endsAtMs || !options.isAuthorized()) this.close();
     }, CHECK_MS);
     timer.unref();

@@ -151,7 +151,7 @@ describe('a produced message', () => {
     expect(await errorOf(producer.produce('order.created', deep))).toMatchObject({
       status: 400,
       field: 'content',
-      reason: expect.stringContaining('call stack'),
+      reason: expect.stringMatching(/512 levels|call stack/),
     });
     expect(transport.requests).toEqual([]);
   });

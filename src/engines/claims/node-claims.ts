@@ -187,8 +187,7 @@ export class NodeClaims implements ParticipantEvents {
 }
 
 function newWait(): { readonly ended: Promise<void>; end(): void } {
-  let end!: () => void;
-  const ended = new Promise<void>((resolve) => (end = resolve));
+  const { promise: ended, resolve: end } = Promise.withResolvers<void>();
   return { ended, end };
 }
 

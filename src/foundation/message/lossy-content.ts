@@ -43,8 +43,7 @@ function lossIn(value: unknown): LossyValue | undefined {
     return value instanceof Date && Number.isNaN(value.getTime()) ? lossy('Invalid Date') : undefined;
   if (typeof value !== 'object') return lossy(typeof value);
   if (Array.isArray(value)) return lossInArray(value);
-  // Before Node 22, the constructor of an iterator is Object.
-  const isPlain = value.constructor === Object && !(Symbol.iterator in value);
+  const isPlain = value.constructor === Object;
   return (isPlain ? undefined : lossOfInstance(value)) ?? lossInProperties(value);
 }
 

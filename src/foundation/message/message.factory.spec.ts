@@ -23,6 +23,17 @@ describe('a message created in-process', () => {
   circular['self'] = circular;
   let deep: unknown = 1;
   for (let level = 0; level < 100_000; level++) deep = [deep];
+  const endless = () => ({ toJSON: () => [endless()] });
+
+  it('is rejected for 100,000 levels, whether or not the runtime can serialize them', () => {
+    expect(() => messageOf({ topic: 't', content: deep })).toThrow(
+      expect.objectContaining({
+        status: 400,
+        field: 'content',
+        reason: expect.stringMatching(/512 levels|call stack/),
+      }),
+    );
+  });
 
   it.each([
     ['missing content', { topic: 't', content: undefined }, 'content', 'is missing'],
@@ -31,7 +42,7 @@ describe('a message created in-process', () => {
     ['NaN as content, which JSON cannot represent', { topic: 't', content: Number.NaN }, 'content', 'must not be null'],
     ['circular content', { topic: 't', content: circular }, 'content', 'cannot be serialized as JSON'],
     ['a big integer', { topic: 't', content: 1n }, 'content', 'cannot be serialized as JSON'],
-    ['content too deep to serialize', { topic: 't', content: deep }, 'content', 'cannot be serialized as JSON'],
+    ['content too deep to serialize', { topic: 't', content: endless() }, 'content', 'cannot be serialized as JSON'],
     ['a dead-letter topic', { topic: 'dlq.x', content: 1 }, 'topic', 'reserved for the broker'],
     ['an invalid id', { topic: 't', content: 1, id: '' }, 'id', 'an id must have'],
     [

@@ -1,4 +1,4 @@
-import { endsWithin, ignore } from '../common/async/index.js';
+import { endsWithin } from '../common/async/index.js';
 import type { KnownServer } from '../common/postgres/known-server.js';
 import { identityOf } from './current-transaction.js';
 import type { OutboxTransaction } from './transaction.port.js';
@@ -82,8 +82,7 @@ export class OrderedWrite {
   #attemptOn(expected: string): Attempt {
     let attempt = this.#attempts.get(expected);
     if (attempt === undefined) {
-      let resolve: () => void = ignore;
-      const sent = new Promise<void>((given) => (resolve = given));
+      const { promise: sent, resolve } = Promise.withResolvers<void>();
       attempt = { isSent: false, sent, resolve };
       this.#attempts.set(expected, attempt);
     }
@@ -112,7 +111,7 @@ export function sendWatched(transaction: OutboxTransaction, send: () => Promise<
  * Call it just before a call sends its first statement.
  *
  * A connection answers in order. So if that statement has its answer and an earlier one has none, the earlier one is in
- * a query hook of the application. An `AsyncLocalStorage` would be exact, but on Node 20 it slows down every promise.
+ * a query hook of the application.
  * @returns whether a query hook that was running when the call began is still running
  */
 export function watchForHook(transaction: OutboxTransaction): () => boolean {

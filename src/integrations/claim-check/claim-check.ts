@@ -123,5 +123,5 @@ export class ClaimCheck {
 
 /** On the thread pool, because a large object would block the event loop. */
 async function sha256Of(bytes: Uint8Array): Promise<string> {
-  return Buffer.from(await subtle.digest('SHA-256', bytes)).toString('hex');
+  return Buffer.from(await subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>)).toString('hex');
 }

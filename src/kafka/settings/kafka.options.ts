@@ -65,7 +65,7 @@ export interface KafkaOAuthCredentialsOptions extends KafkaTlsCredentialsOptions
 /** Numbers are integers. Names ending in `Ms` are milliseconds. */
 export interface KafkaProducerOptions {
   /**
-   * The compression of batches. `none` by default. `zstd` needs Node.js 22.15. All size limits apply before
+   * The compression of batches. `none` by default. All size limits apply before
    * compression.
    */
   readonly compression?: 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd' | undefined;

@@ -44,7 +44,7 @@ async function killedJobs(broker, options, save) {
 }
 
 export async function writeFileJobs() {
-  assert(process.getBuiltinModule('node:sqlite'), 'the index needs Node 24');
+  assert(process.getBuiltinModule('node:sqlite'), 'the index needs node:sqlite');
   const dir = join(work, 'jobs');
   const state = await killedJobs({ storage: { rootDir: dir } }, { dir }, () => {
     assert(readdirSync(join(dir, '@queues')).join().includes('.first'), 'the log was not compacted');

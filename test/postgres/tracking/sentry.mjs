@@ -1,5 +1,5 @@
 // Installs Sentry's handler of unhandled rejections, and prints what it would send.
-import * as Sentry from '@sentry/node-core/light';
+import * as Sentry from '@sentry/node';
 
 Sentry.init({
   dsn: 'http://key@127.0.0.1/1',

@@ -61,7 +61,7 @@ describe.each(Object.entries(LIBRARIES))('a value of %s', (_name, { sample, read
   }, 60_000);
 });
 
-describe.each(['mongoose-7', 'mongoose'])('a document of %s', (name) => {
+describe.each(['mongoose-7', 'mongoose-8', 'mongoose'])('a document of %s', (name) => {
   const UUID = '09190f70-3d30-11e5-8814-0f4df9a59c41';
 
   function orderWith(values: object, toJSON = {}) {

@@ -57,7 +57,7 @@ export function respondWithoutReading(
   const finish = (): void => {
     clearTimeout(timer);
     unread.off('data', discard).off('end', finish).off('close', finish);
-    // On a closed connection, Node 20 finishes pipelined responses out of order and crashes on an assertion.
+    // On a closed connection, Node may finish pipelined responses out of order and crash on an assertion.
     if (!response.req.socket.destroyed) response.end();
   };
   const timer = setTimeout(finish, DISCARD_MAX_MS);

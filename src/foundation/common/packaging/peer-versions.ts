@@ -9,11 +9,11 @@ import { installedRequire } from './installed-packages.js';
  */
 export const SUPPORTED_PEERS = {
   '@aws-sdk/client-s3': ['^3.0.0'],
-  '@platformatic/kafka': ['1.35.0', '2.12.1'],
+  '@platformatic/kafka': ['1.35.0', '2.12.1', '2.20.0'],
   ajv: ['^8.17.0'],
   'ajv-formats': ['^3.0.1'],
   avsc: ['^5.7.9'],
-  'json-schema-to-typescript': ['^15.0.0', '^16.0.0'],
+  'json-schema-to-typescript': ['^15.0.0', '^16.0.0', '^17.0.0', '^18.0.0'],
   'node-pg-migrate': ['^9.0.0'],
   pg: ['^8.16.0'],
   protobufjs: ['^8.8.1'],

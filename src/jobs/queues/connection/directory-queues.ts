@@ -262,8 +262,7 @@ export class DirectoryQueues implements QueueAccess {
   }
 
   #beginHandover(): void {
-    let end: () => void = ignore;
-    const ended = new Promise<void>((resolve) => (end = resolve));
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>();
     this.#handover = { ended, end };
   }
 }

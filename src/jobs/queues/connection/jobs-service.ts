@@ -131,8 +131,7 @@ export class JobsService implements DirectoryService {
   pause(isPaused: boolean): void {
     if (!isPaused) return this.#pause?.end();
     if (this.#pause !== undefined) return;
-    let resolve: () => void = ignore;
-    const ended = new Promise<void>((given) => (resolve = given));
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
     // The thread does not keep the process alive, and a worker that waits for its job must.
     void keptAlive(ended);
     const end = (): void => {

@@ -156,7 +156,7 @@ export class MemoryGuard {
 
 function remedy({ isIndexFull }: StoreState): string {
   if (isIndexFull) return `the disk has no room for their index, so ${DISK_REMEDY}`;
-  const onDisk = hasSqlite() ? '' : ', or use Node 24, which keeps most jobs of a directory on disk';
+  const onDisk = hasSqlite() ? '' : ', or use Node 26, which keeps most jobs of a directory on disk';
   return (
     'remove finished jobs with queue.clean() and the option removeOnComplete, remove unused queues with ' +
     `queue.obliterate(), or raise that process's --max-old-space-size${onDisk}`

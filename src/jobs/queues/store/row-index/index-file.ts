@@ -11,7 +11,7 @@ const WAL_KEPT_BYTES = 16 * 1024 * 1024;
 
 type Value = string | number | null;
 
-/** The part of `node:sqlite` that the index uses. The types of Node 20 lack the module. */
+/** The part of `node:sqlite` that the index uses. */
 export interface Statement {
   get(...values: Value[]): unknown;
   all(...values: Value[]): unknown[];

@@ -290,7 +290,7 @@ export class StateKeeper {
   #assertFits({ heapBytes: bytes, isIndexFull }: StoreState): void {
     const heapBytes = this.#heapLimitBytes;
     if (bytes <= MAX_LOADED_SHARE * heapBytes) return;
-    const remedy = hasSqlite() ? '' : ', or use Node 24, which keeps most jobs on disk';
+    const remedy = hasSqlite() ? '' : ', or use Node 26, which keeps most jobs on disk';
     const forIndex = isIndexFull ? 'free disk space for their index, ' : '';
     throw new MmmqError(
       ErrorCode.QUEUE_LIMIT,
