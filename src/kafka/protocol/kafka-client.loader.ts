@@ -19,9 +19,18 @@ export type KafkaClient = Pick<
 /** @throws {MmmqError} PACKAGE_MISSING if `@platformatic/kafka` is not installed */
 export async function loadKafkaClient(): Promise<KafkaClient> {
   try {
-    return await import('@platformatic/kafka');
+    return { ...(await import('@platformatic/kafka')), ...(await loadCodecs()) };
   } catch (error) {
     throw missing(error);
+  }
+}
+
+/** Older versions export the codecs only from the main module. Newer ones warn if they are taken from there. */
+async function loadCodecs(): Promise<Partial<KafkaClient>> {
+  try {
+    return await import('@platformatic/kafka/apis');
+  } catch {
+    return {};
   }
 }
 
@@ -46,7 +55,7 @@ function missing(cause: unknown): MmmqError {
   return new MmmqError(
     ErrorCode.PACKAGE_MISSING,
     'Kafka support requires @platformatic/kafka, which is not installed: ' +
-      'run "npm install --save-exact @platformatic/kafka@1.35.0"; ' +
+      'run "npm install --save-exact @platformatic/kafka@2.20.0"; ' +
       'see docs/guides/kafka.md#supported-client-versions for other qualified versions',
     { cause },
   );
