@@ -21,7 +21,7 @@ interface Plan {
 }
 
 const newStore = operatedStores();
-const drawn: Plan[] = sample(
+const drawn: Plan[] = await sample(
   record({
     key: constantFrom(undefined, ...'abcdefghijkl'),
     fate: constantFrom('succeeds', 'succeeds', 'succeeds', 'succeeds', 'rejects', 'throws', 'hangs'),

@@ -246,7 +246,7 @@ describe('an outbox with several workers and an operator', () => {
     );
     const admin = new ManualWorker(await outbox.connect(), 'admin');
     await fc.assert(
-      fc.asyncProperty(steps, async (run) => {
+      fc.property(steps, async (run) => {
         await admin.client.query('BEGIN');
         await admin.client.query(`SET LOCAL mmmq.outbox_retention = 'on'`);
         for (const table of ['attempt_observation', ''])

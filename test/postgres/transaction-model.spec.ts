@@ -235,11 +235,13 @@ describe.each(Object.keys(TRANSACTION_LIBRARIES))('concurrent requests through %
   afterAll(() => library.close());
 
   it(`store what each caller was told (seed ${SEED})`, async () => {
-    const requests = sample<Request>(anyRequest, {
-      seed: SEED + name.length,
-      numRuns: REQUESTS,
-      unbiased: true,
-    }).filter(({ mode }) => mode !== 'untracked' || !library.abortsOthers);
+    const requests = (
+      await sample<Request>(anyRequest, {
+        seed: SEED + name.length,
+        numRuns: REQUESTS,
+        unbiased: true,
+      })
+    ).filter(({ mode }) => mode !== 'untracked' || !library.abortsOthers);
     await expectAsTold(library, requests);
   }, 120_000);
 
@@ -278,7 +280,7 @@ describe.each(Object.keys(TRANSACTION_LIBRARIES))('concurrent requests through %
 
   it(`store what each caller was told if the client is tracked, alone or with its adapter (seed ${SEED})`, async () => {
     trackTransactions(library.trackable);
-    const requests = sample<Request>(anyRequest, { seed: SEED - name.length, numRuns: REQUESTS, unbiased: true });
+    const requests = await sample<Request>(anyRequest, { seed: SEED - name.length, numRuns: REQUESTS, unbiased: true });
     const modeOf = (number: number) => (number % 4 === 0 ? 'trackTransactions' : 'client');
     await expectAsTold(
       library,

@@ -295,7 +295,7 @@ describe.each(Object.keys(TRANSACTION_LIBRARIES))('a call through %s', (name) =>
   it.each<[string, Writer]>(Object.entries(RACED_WRITES[name] ?? WRITES))(
     `of %s writes in the transaction in which it began, or nowhere (seed ${SEED})`,
     async (writeName, writer) => {
-      const delays = sample(integer({ min: 1, max: 30 }), { seed: SEED + name.length * writeName.length });
+      const delays = await sample(integer({ min: 1, max: 30 }), { seed: SEED + name.length * writeName.length });
       const races = ENDINGS.flatMap((ending) =>
         STEPS.flatMap((step) =>
           (step === 'held' ? [0] : [0, delays.pop()!]).map((microtasks) => ({ ending, step, microtasks })),

@@ -44,7 +44,7 @@ async function both(): Promise<readonly [EventEncoder, EventReader]> {
 describe('envelopes', () => {
   it('round-trip, and are rejected or get a different hash if a byte changes [C64]', async () => {
     const [encoder, reader] = await both();
-    fc.assert(
+    await fc.assert(
       fc.property(payload, aggregate, fc.nat(), fc.integer({ min: 0, max: 255 }), (content, about, place, byte) => {
         const event = encoder.encode({
           contract: CONTRACT,
@@ -71,8 +71,8 @@ describe('envelopes', () => {
     );
   });
 
-  it('of different ordering scopes have different partition keys, however the parts are split [C17]', () => {
-    fc.assert(
+  it('of different ordering scopes have different partition keys, however the parts are split [C17]', async () => {
+    await fc.assert(
       fc.property(scope, scope, (one, other) => {
         const isSame = (Object.keys(one) as (keyof OrderingScope)[]).every((member) => one[member] === other[member]);
         expect(partitionKeyOf(one) === partitionKeyOf(other)).toBe(isSame);
@@ -83,8 +83,8 @@ describe('envelopes', () => {
     );
   });
 
-  it('with different bytes have different hashes', () => {
-    fc.assert(
+  it('with different bytes have different hashes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), fc.uint8Array(), (one, other) =>
         expect(envelopeHashOf(Buffer.from(one)) === envelopeHashOf(Buffer.from(other))).toBe(
           Buffer.from(one).equals(other),

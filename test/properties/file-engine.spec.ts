@@ -87,7 +87,7 @@ const TOPICS = ['a', 'b.c'];
 describe('the file engine', () => {
   it('matches a list model across segment rotation, reads and restarts', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         batches,
         fc.integer({ min: 1, max: 400 }),
         fc.record({ maxCount: fc.integer({ min: 1, max: 9 }), maxBytes: fc.integer({ min: 1, max: 200 }) }),
@@ -126,7 +126,7 @@ describe('the file engine', () => {
 
   it('recovers all acknowledged messages in order, and nothing unsent, after a crash at any call', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         batches,
         fc.integer({ min: 1, max: 150 }),
         fc.integer({ min: 1, max: 120 }),

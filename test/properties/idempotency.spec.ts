@@ -52,7 +52,7 @@ function expectedOutcome(
 describe('The idempotency window', () => {
   it('matches a list model across restarts, evicted windows and both limits', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(step, { maxLength: 60 }),
         fc.record({ maxCount: fc.integer({ min: 1, max: 8 }), maxBytes: fc.integer({ min: 100, max: 900 }) }),
         fc.integer({ min: 1, max: 6 }),
@@ -107,7 +107,7 @@ describe('The idempotency window', () => {
       messages: fc.array(message, { maxLength: 12 }),
     });
     await fc.assert(
-      fc.asyncProperty(fc.array(batch, { maxLength: 12 }), fc.integer({ min: 1, max: 6 }), async (batches, maxIds) => {
+      fc.property(fc.array(batch, { maxLength: 12 }), fc.integer({ min: 1, max: 6 }), async (batches, maxIds) => {
         let engine = new MemoryEngine();
         for (const topic of TOPICS) engine.withTopic(topic);
         const start = (): Map<string, TopicQueue> => {

@@ -83,8 +83,8 @@ describe('the JSON scanner, against JSON.parse', () => {
     ['string-like input', stringLike, 5000],
     ['documents', document, 1000],
     ['documents with one mutation', damaged, 10_000],
-  ])('accepts and rejects the same input: %s', (_name, texts, numRuns) => {
-    fc.assert(
+  ])('accepts and rejects the same input: %s', async (_name, texts, numRuns) => {
+    await fc.assert(
       fc.property(texts, (text) => {
         // A lone surrogate has no UTF-8 encoding, so compare with the decoded bytes.
         const bytes = Buffer.from(text);
@@ -111,8 +111,8 @@ describe('the JSON scanner, against JSON.parse', () => {
     expect(differing).toEqual([]);
   });
 
-  it('agrees on mutated bytes that are valid UTF-8', () => {
-    fc.assert(
+  it('agrees on mutated bytes that are valid UTF-8', async () => {
+    await fc.assert(
       fc.property(document, fc.nat(), fc.integer({ min: 0, max: 255 }), (text, at, byte) => {
         const bytes = Buffer.from(text);
         bytes[at % bytes.length] = byte;
@@ -123,8 +123,8 @@ describe('the JSON scanner, against JSON.parse', () => {
     );
   });
 
-  it('reports members in order with exact spans', () => {
-    fc.assert(
+  it('reports members in order with exact spans', async () => {
+    await fc.assert(
       fc.property(
         fc.dictionary(fc.string({ unit: 'grapheme' }), fc.jsonValue({ maxDepth: 3 })),
         fc.constantFrom('', ' ', '\n\t'),

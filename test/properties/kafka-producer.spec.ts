@@ -197,7 +197,7 @@ class Run {
 describe('a Kafka producer', () => {
   it('reports correct offsets, order and delivery certainty under any faults', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(step, { minLength: 1, maxLength: 60 }),
         fc.array(fault, { maxLength: 60 }),
         async (steps, faults) => {
@@ -237,7 +237,7 @@ describe('a Kafka producer', () => {
   it('keeps sendInOrder records in order when resending from the first unacknowledged one [K49]', async () => {
     const place = fc.record({ key: fc.nat(5), size: fc.nat(200) });
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(place, { minLength: 1, maxLength: 40 }),
         fc.array(fault, { maxLength: 60 }),
         async (places, faults) => {

@@ -24,7 +24,7 @@ function randomKeys(random: Random, count: number): (string | undefined)[] {
 beforeAll(() => Logger.overrideLogger(false));
 
 describe('the state of lanes', () => {
-  it('fits a checkpoint whenever its heads are admitted, and decodes to itself', () => {
+  it('fits a checkpoint whenever its heads are admitted, and decodes to itself', async () => {
     const heads = fc.record({ count: fc.integer({ min: 1, max: 2048 }), bits: fc.integer({ min: 0, max: 38 }) });
     const property = fc.property(heads, fc.nat(), fc.boolean(), ({ count, bits }, from, isFinished) => {
       const step = 2 ** bits;
@@ -35,16 +35,16 @@ describe('the state of lanes', () => {
       expect(state.length).toBeLessThanOrEqual(CHECKPOINT_STATE_MAX_BYTES);
       expect(decodeLaneState('key', { nextOffset: from, state })).toEqual(original);
     });
-    fc.assert(property, { numRuns: 200 });
+    await fc.assert(property, { numRuns: 200 });
   });
 
-  it('decodes any bytes to nothing, or to ascending heads from the checkpoint to the scan position', () => {
+  it('decodes any bytes to nothing, or to ascending heads from the checkpoint to the scan position', async () => {
     const property = fc.property(fc.uint8Array({ max: 200, maxLength: 9 }), (bytes) => {
       const state = decodeLaneState('key', { nextOffset: 7, state: Buffer.from([1, ...bytes]) });
       const offsets = [...(state?.heads.map(({ offset }) => offset) ?? [7]), state?.next ?? 8];
       return offsets[0] === 7 && offsets.every((offset, index) => index === 0 || offset > offsets[index - 1]!);
     });
-    fc.assert(property, { numRuns: 5000 });
+    await fc.assert(property, { numRuns: 5000 });
   });
 });
 

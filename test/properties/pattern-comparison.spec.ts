@@ -28,8 +28,8 @@ const alsoOfDeadLetters = fc.oneof(
 );
 
 describe('pattern comparison, checked against many topics', () => {
-  it('finds a topic that both patterns match if there is one', () => {
-    fc.assert(
+  it('finds a topic that both patterns match if there is one', async () => {
+    await fc.assert(
       fc.property(alsoOfDeadLetters, alsoOfDeadLetters, (one, other) => {
         const [a, b] = [TopicPattern.of(one), TopicPattern.of(other)];
         const topic = commonTopic(one, other);
@@ -41,8 +41,8 @@ describe('pattern comparison, checked against many topics', () => {
     );
   });
 
-  it('finds a topic that only the first pattern matches unless it is a special case', () => {
-    fc.assert(
+  it('finds a topic that only the first pattern matches unless it is a special case', async () => {
+    await fc.assert(
       fc.property(alsoOfDeadLetters, alsoOfDeadLetters, (one, other) => {
         const topic = topicOnlyIn(one, other);
         if (topic === undefined) expect(TOPICS.filter((each) => fits(one, each) && !fits(other, each))).toEqual([]);

@@ -107,14 +107,14 @@ async function check(
 describe('under any broker and network faults', () => {
   it('every message is stored once, in call order per topic', async () => {
     await fc.assert(
-      fc.asyncProperty(calls, fc.array(faults, { maxLength: 30 }), (given, drawn) => check(given, drawn, {})),
+      fc.property(calls, fc.array(faults, { maxLength: 30 }), (given, drawn) => check(given, drawn, {})),
       { numRuns: 300 },
     );
   });
 
   it('the same holds with a spool and with full memory', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         calls,
         fc.array(faults, { maxLength: 30 }),
         fc.constantFrom(2000, 1_000_000),

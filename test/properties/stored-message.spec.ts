@@ -46,7 +46,7 @@ function outcomeOf(body: Buffer): Message | PublishRefusedError {
 }
 
 describe('a stored publish', () => {
-  it("is the producer's exact object with the broker fields before the closing brace", () => {
+  it("is the producer's exact object with the broker fields before the closing brace", async () => {
     const fields = fc.record({
       topic: fc.constantFrom('"order.created"', '{"name":"order.created"}', '"order\\u002ecreated"'),
       content,
@@ -54,7 +54,7 @@ describe('a stored publish', () => {
       key: fc.constantFrom(undefined, '"k"', '"\\u00e9"'),
       headers: fc.constantFrom(undefined, '{}', '{"a":"1"}'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fields, fc.boolean(), space, trace, fc.nat(), (given, idAsHeader, s, headers, timestampMs) => {
         const serialized = Object.entries(given)
           .filter(([name, value]) => value !== undefined && !(name === 'id' && idAsHeader))
@@ -86,11 +86,11 @@ describe('a stored publish', () => {
     );
   });
 
-  it('is either a valid message or a 400 rejection, for any bytes', () => {
+  it('is either a valid message or a 400 rejection, for any bytes', async () => {
     const valid = fc
       .tuple(content, id)
       .map(([value, text]) => Buffer.from(`{"topic":"a.b","id":"${text}","content":${value}}`));
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.uint8Array().map((bytes) => Buffer.from(bytes)),

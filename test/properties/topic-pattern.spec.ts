@@ -14,8 +14,8 @@ function ruleBroken(pattern: string): string | undefined {
 }
 
 describe('topic patterns, against a brute-force model', () => {
-  it('match the same topics', () => {
-    fc.assert(
+  it('match the same topics', async () => {
+    await fc.assert(
       fc.property(anyPattern, anyTopic, (text, name) => {
         expect(TopicPattern.of(text).matches(name)).toBe(modelMatches(text.split('.'), name.split('.')));
       }),
@@ -23,8 +23,8 @@ describe('topic patterns, against a brute-force model', () => {
     );
   });
 
-  it('a pattern without wildcards is a topic and matches only that topic', () => {
-    fc.assert(
+  it('a pattern without wildcards is a topic and matches only that topic', async () => {
+    await fc.assert(
       fc.property(anyTopic, anyTopic, (text, name) => {
         expect(topicProblem(text)).toBeUndefined();
         expect(TopicPattern.of(text).matches(name)).toBe(text === name);
@@ -32,8 +32,8 @@ describe('topic patterns, against a brute-force model', () => {
     );
   });
 
-  it('any string is either a valid pattern or rejected with a rule', () => {
-    fc.assert(
+  it('any string is either a valid pattern or rejected with a rule', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: fc.constantFrom('a', '.', '*', '?', '/', 'é'), maxLength: 8 }), (text) => {
         const valid = text.split('.').every((part) => part === '**' || (/^[a*?]+$/.test(part) && !part.includes('**')));
         expect(ruleBroken(text) === undefined).toBe(valid);

@@ -15,9 +15,9 @@ describe('SendCounts', () => {
     expect(sends.add(18, 1)).toBe(1);
   });
 
-  it('agrees with a separate counter per message', () => {
+  it('agrees with a separate counter per message', async () => {
     const steps = fc.array(fc.record({ passed: fc.nat(4), count: fc.integer({ min: 1, max: 6 }) }), { maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (batches) => {
         const sends = new SendCounts();
         const counts = new Map<number, number>();

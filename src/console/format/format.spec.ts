@@ -17,11 +17,11 @@ describe('JSON in the console', () => {
     );
   });
 
-  it('is laid out like JSON.stringify', () => {
+  it('is laid out like JSON.stringify', async () => {
     const property = fc.property(fc.jsonValue({ maxDepth: 5, stringUnit: 'binary' }), (value) => {
       expect(indented(JSON.stringify(value))).toBe(JSON.stringify(value, null, 2));
     });
-    fc.assert(property, { numRuns: 300 });
+    await fc.assert(property, { numRuns: 300 });
   });
 
   it.each([

@@ -35,8 +35,8 @@ function byTheLibrary(records: readonly KafkaRecord[], firstSequence: number): B
 }
 
 describe('record batch codec', () => {
-  it('produces the same bytes as the library', () => {
-    fc.assert(
+  it('produces the same bytes as the library', async () => {
+    await fc.assert(
       fc.property(
         fc.array(record, { minLength: 1, maxLength: 150 }),
         fc.nat({ max: 2 ** 31 - 200 }),
@@ -49,8 +49,8 @@ describe('record batch codec', () => {
     );
   });
 
-  it('produces a batch of the predicted size', () => {
-    fc.assert(
+  it('produces a batch of the predicted size', async () => {
+    await fc.assert(
       fc.property(fc.array(record.map(encodeRecord), { minLength: 1, maxLength: 150 }), (records) => {
         const base = records[0]?.timestampMs ?? 0;
         const sizes = records.map((one, place) => recordBytes(one, place, one.timestampMs - base));

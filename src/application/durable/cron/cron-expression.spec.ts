@@ -73,7 +73,7 @@ describe('compared with @nestjs/schedule', () => {
       fc.tuple(field(0, 59), field(0, 59), field(0, 23)),
       fc.tuple(field(1, 28), field(1, 12), field(0, 7)),
     ];
-    const property = fc.asyncProperty(time, date, async (timeFields, dateFields) => {
+    const property = fc.property(time, date, async (timeFields, dateFields) => {
       await expectSame(`${timeFields.join(' ')} * * *`);
       await expectSame(`0 0 ${dateFields.join(' ')}`);
     });

@@ -33,7 +33,7 @@ function send(args: unknown[], types: unknown[] = []) {
 }
 
 describe('a payload', () => {
-  it('arrives as it was sent', () => {
+  it('arrives as it was sent', async () => {
     const key = fc.oneof(fc.string(), fc.constantFrom('$type', '$class', '$$type', '1', 'value', 'prototype'));
     const values = [fc.string(), fc.double(), fc.bigInt(), fc.date({ noInvalidDate: true }), fc.constant(undefined)];
     const anything = fc.anything({ key, values, withMap: true, withSet: true, maxDepth: 3, maxKeys: 3 });
@@ -41,7 +41,7 @@ describe('a payload', () => {
       const args = [one, other, { other, one }];
       expect(send(args).arrived).toEqual(args);
     });
-    fc.assert(property, { seed: 1, numRuns: 300 });
+    await fc.assert(property, { seed: 1, numRuns: 300 });
   });
 
   it('keeps its stored form', () => {

@@ -28,8 +28,8 @@ describe('writeDocument', () => {
     );
   });
 
-  it('matches another RFC 8785 implementation and round-trips through the reader [C63]', () => {
-    fc.assert(
+  it('matches another RFC 8785 implementation and round-trips through the reader [C63]', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue({ maxDepth: 6, noUnicodeString: false }), (value) => {
         let text: string;
         try {
