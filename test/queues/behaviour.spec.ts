@@ -38,12 +38,15 @@ describe('a worker', () => {
     expect(takenAtStart[0]).toBe(1);
   });
 
-  it.each(['plain', new Error('')])('stores a reason when its processor throws %p', async (thrown) => {
+  it.each([
+    ['plain', 'plain'],
+    [new Error(''), 'threw a value without a message'],
+  ])('stores a reason when its processor throws %p', async (thrown, reason) => {
     const [queue, events] = [memory.queue(), await memory.events()];
     const finished = (await queue.add('job', {})).waitUntilFinished(events).catch((error: Error) => error.message);
     memory.worker(() => Promise.reject(thrown));
     await pass(0);
-    expect(await finished).toContain('threw a value without a message');
+    expect(await finished).toContain(reason);
     expect((await queue.getJob('1'))?.failedReason).toBe(await finished);
   });
 
@@ -236,7 +239,28 @@ describe('a stalled job', () => {
   });
 });
 
+describe('promoteJobs', () => {
+  it('keeps the priority of each job', async () => {
+    const queue = memory.queue();
+    await queue.addBulk([2, 1, 0].map((priority) => ({ name: 'job', data: {}, opts: { priority, delay: 1_000 } })));
+    await queue.promoteJobs();
+    expect([await memory.take(), await memory.take(), await memory.take()].map(({ id }) => id)).toEqual([
+      '3',
+      '2',
+      '1',
+    ]);
+  });
+});
+
 describe('retryJobs', () => {
+  it('keeps the priority of a job', async () => {
+    const queue = memory.queue();
+    await queue.add('job', {}, { priority: 2 });
+    await (await memory.take()).moveToFailed(new Error('no'), TOKEN);
+    await queue.retryJobs();
+    expect(await queue.getJobState('1')).toBe('prioritized');
+  });
+
   it('retries each job once, even if it fails again before the last batch', async () => {
     // With only the date faked, each batch takes a turn of the event loop.
     jest.useRealTimers();
@@ -344,11 +368,11 @@ describe('a flow', () => {
   });
 
   it('keeps a failed child when its unprocessed children are removed', async () => {
-    const children = ['failed', 'waiting'].map((jobId) => ({ name: 'job', queueName: 'jobs', opts: { jobId } }));
+    const children = ['has-failed', 'waits'].map((jobId) => ({ name: 'job', queueName: 'jobs', opts: { jobId } }));
     const flow = await memory.flows().add({ name: 'job', queueName: 'parents', children });
     await (await memory.take()).moveToFailed(new Error('no'), TOKEN);
     await flow.job.removeUnprocessedChildren();
-    expect(await memory.queue().getJobs()).toMatchObject([{ id: 'failed' }]);
+    expect(await memory.queue().getJobs()).toMatchObject([{ id: 'has-failed' }]);
   });
 });
 
@@ -357,18 +381,20 @@ describe.each(['__proto__', 'constructor', '../x', '🐇 é', 'wait', 'meta', 'e
   (text) => {
     it('works as the name of a queue, and as the id of a job, a deduplication and a scheduler', async () => {
       const [queue, events] = [memory.queue(text), await memory.events({}, text)];
-      const children = [{ name: text, queueName: text, opts: { jobId: text } }];
+      // BullMQ refuses the names of its Redis keys as the id of a job.
+      const jobId = ['wait', 'meta', 'events', 'id'].includes(text) ? 'child' : text;
+      const children = [{ name: text, queueName: text, opts: { jobId } }];
       const flow = await memory.flows().add({ name: 'parent', queueName: text, children });
       await queue.upsertJobScheduler(text, { every: 1_000, startDate: START_MS + 1_000 });
       const { id } = await queue.add(text, {}, { delay: 1_000, deduplication: { id: text } });
       expect(await queue.getDeduplicationJobId(text)).toBe(id);
 
       const result = flow.job.waitUntilFinished(events);
-      memory.worker(async (job) => (job.id === text ? job.log(text) : job.getChildrenValues()), {}, text);
+      memory.worker(async (job) => (job.id === jobId ? job.log(text) : job.getChildrenValues()), {}, text);
       await pass(0);
-      expect(await result).toEqual({ [`bull:${text}:${text}`]: 1 });
-      expect(await queue.getJobLogs(text)).toEqual({ logs: [text], count: 1 });
-      expect(await queue.remove(text)).toBe(1);
+      expect(await result).toEqual({ [`bull:${text}:${jobId}`]: 1 });
+      expect(await queue.getJobLogs(jobId)).toEqual({ logs: [text], count: 1 });
+      expect(await queue.remove(jobId)).toBe(1);
       expect(await queue.getJobSchedulers()).toMatchObject([{ key: text }]);
       expect(await queue.getJobCounts('completed', 'delayed')).toEqual({ completed: 1, delayed: 2 });
       expect(await memory.queue().getJobCountByTypes()).toBe(0);
