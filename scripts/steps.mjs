@@ -41,6 +41,7 @@ const STEPS = {
   'peer clients': install('bench/peers'),
   peers: tsc('bench/peers'),
   'oldest libraries': install('test/library-versions/oldest'),
+  'previous libraries': install('test/library-versions/previous'),
   'middle libraries': install('test/library-versions/middle'),
   'newest libraries': install('test/library-versions/newest'),
   'site tools': install('site'),

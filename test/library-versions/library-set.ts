@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** The folders with other versions of the database libraries than those of the root. */
-export const SETS = ['oldest', 'middle', 'newest'] as const;
+export const SETS = ['oldest', 'previous', 'middle', 'newest'] as const;
 export const ROOT = join(import.meta.dirname, '../..');
 
 /** Maps each package that a set pins to its version. */

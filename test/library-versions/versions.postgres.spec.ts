@@ -23,8 +23,9 @@ const TESTS = [
 ].join('|');
 const LIBRARIES = {
   oldest: ['pg', 'TypeORM', 'Knex', 'Drizzle', 'MikroORM', 'Kysely', 'Sequelize', 'Prisma'],
+  previous: ['MikroORM', 'Kysely'],
   middle: ['MikroORM', 'Kysely'],
-  newest: ['TypeORM', 'MikroORM', 'Kysely', 'Prisma 8'],
+  newest: ['Prisma 8'],
 };
 
 it.each(SETS)(
