@@ -91,7 +91,7 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
         new EntitySchema({ class: User, properties: { id, email: text, hash: { ...text, hidden: true }, pets } }),
         new EntitySchema({ class: Pet, properties: { id, name: text, owner: { kind: 'm:1', entity: () => User } } }),
       ];
-      const { em } = MikroORM.initSync({ entities, dbName: 'unused', connect: false });
+      const { em } = new MikroORM({ entities, dbName: 'unused' });
       const user = em.fork().create(User, { id: 7, email: EMAIL, hash: HASH, pets: [{ id: 1, name: 'Rex' }] });
       // As after a query with `populate`.
       user.pets.populated();

@@ -250,7 +250,9 @@ describe('a microservice with a broker', () => {
       ['the details of an RpcException', 'order.a', throwing(detailed), 200, nack('gone: code: 5')],
       ['them without the filter', 'plain', throwing(detailed), 200, nack('gone: code: 5')],
       ['a plain object', 'order.a', throwing({ message: 'no', body: 'secret' }), 200, nack('no')],
-      ['an error that a filter returns', 'returned', () => 1, 200, nack('returned by a filter')],
+      ['an error that a filter returns', 'returned', () => 1, 200, nack('Internal server error')],
+      // Older versions of Nest pass on a filter's error in this form.
+      ['an error as the result', 'plain', () => new Error('returned'), 200, nack('returned')],
       ['a guard that denies', 'guarded', () => 1, 200, nack('Forbidden resource')],
       ['the most specific pattern', 'order.special', () => 1, 200, rejected('special')],
       ['no handler', 'other', () => 1, 200, rejected('no listener of the consumer matches the topic other')],

@@ -31,7 +31,7 @@ function withCls({ OnEvent, see }: Kit): Application {
 /** The options are the recipe of docs/start/context.md. */
 function withMikroOrm({ OnEvent, see }: Kit): Application {
   const Entry = new EntitySchema({ name: 'Entry', properties: { id: { type: 'number', primary: true } } });
-  const orm = MikroORM.initSync({ entities: [Entry], dbName: 'unused', connect: false });
+  const orm = new MikroORM({ entities: [Entry], dbName: 'unused' });
   class Ledger {
     @OnEvent('paid')
     book(id: number): void {

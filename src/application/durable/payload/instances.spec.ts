@@ -109,7 +109,7 @@ describe('a Reference of MikroORM', () => {
       new EntitySchema({ class: Buyer, properties: { [primaryKey]: id, email: { type: 'string' } } }),
       new EntitySchema({ class: Order, properties: { id, user } }),
     ];
-    const { em } = MikroORM.initSync({ entities, dbName: 'unused', connect: false });
+    const { em } = new MikroORM({ entities, dbName: 'unused' });
     const order = em.fork().create(Order, { id: 1, user: { [primaryKey]: 6, email: 'a' } });
     order.user.populated(isPopulated);
     return send(order, build([Order, Buyer, Reference], { useToJson }));
@@ -304,7 +304,7 @@ describe('an instance with toJSON', () => {
     ]);
   });
 
-  it('keeps the references of any graph', () => {
+  it('keeps the references of any graph', async () => {
     const node = fc.record({ isUser: fc.boolean(), links: fc.array(fc.nat(), { maxLength: 3 }) });
     const property = fc.property(
       fc.array(node, { maxLength: 6 }),
@@ -321,7 +321,7 @@ describe('an instance with toJSON', () => {
         for (const { data } of arrived) expect(JSON.stringify(data[0])).toBe('"1"');
       },
     );
-    fc.assert(property, { seed: 1, numRuns: 200 });
+    await fc.assert(property, { seed: 1, numRuns: 200 });
   });
 });
 

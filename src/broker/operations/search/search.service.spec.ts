@@ -18,7 +18,7 @@ async function filledNodes(): Promise<MemoryNode[]> {
     await cluster.start(cluster.engines[0], { billing: null }),
     await cluster.start(cluster.engines[1], { billing: null }),
   ];
-  const messages = (await sample(integer({ min: 0, max: 2 }), COUNT)).map((topic, n) => ({
+  const messages = (await sample(integer({ min: 0, max: 2 }), { numRuns: COUNT })).map((topic, n) => ({
     topic: `t${topic}`,
     key: `key-${n}`,
     content: n % 100 === 0 ? `${'x'.repeat(300)} Needle` : 'hay',

@@ -194,15 +194,10 @@ describe('UndiciTransport', () => {
     expect(body.toString()).toBe(userAgent);
   });
 
-  it('works with an agent that knows only the handler methods of undici 6', async () => {
-    const agent = new Agent();
-    stops.push(() => agent.close());
-    const older = {
-      dispatch: (options: Dispatcher.DispatchOptions, handler: Record<string, () => unknown>) => {
-        const names = ['onConnect', 'onHeaders', 'onData', 'onComplete', 'onError'];
-        return agent.dispatch(options, Object.fromEntries(names.map((name) => [name, handler[name]?.bind(handler)])));
-      },
-    } as unknown as Dispatcher;
+  // Version 6 knows only the older methods of a handler.
+  it.each(['undici-6', 'undici-7'])('works with an agent of %s', async (name) => {
+    const older: Dispatcher = new (await import(name)).Agent();
+    stops.push(() => older.close());
     const url = await serve((_request, response) => response.writeHead(429, { 'Retry-After': '3' }).end('later'));
     const { status, headers, body } = await send(transportTo(url, older));
     expect([status, headers['retry-after'], body.toString()]).toEqual([429, '3', 'later']);
