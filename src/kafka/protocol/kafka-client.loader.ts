@@ -28,7 +28,8 @@ export async function loadKafkaClient(): Promise<KafkaClient> {
 /** Older versions export the codecs only from the main module. Newer ones warn if they are taken from there. */
 async function loadCodecs(): Promise<Partial<KafkaClient>> {
   try {
-    return await import('@platformatic/kafka/apis');
+    // The cast lets the package build with a version that lacks the module.
+    return await import('@platformatic/kafka/apis' as string);
   } catch {
     return {};
   }
