@@ -240,25 +240,25 @@ describe('a stalled job', () => {
 });
 
 describe('promoteJobs', () => {
-  it('keeps the priority of each job', async () => {
+  it('ignores priorities, as the released versions do', async () => {
     const queue = memory.queue();
     await queue.addBulk([2, 1, 0].map((priority) => ({ name: 'job', data: {}, opts: { priority, delay: 1_000 } })));
     await queue.promoteJobs();
     expect([await memory.take(), await memory.take(), await memory.take()].map(({ id }) => id)).toEqual([
-      '3',
-      '2',
       '1',
+      '2',
+      '3',
     ]);
   });
 });
 
 describe('retryJobs', () => {
-  it('keeps the priority of a job', async () => {
+  it('ignores a priority, as the released versions do', async () => {
     const queue = memory.queue();
     await queue.add('job', {}, { priority: 2 });
     await (await memory.take()).moveToFailed(new Error('no'), TOKEN);
     await queue.retryJobs();
-    expect(await queue.getJobState('1')).toBe('prioritized');
+    expect(await queue.getJobState('1')).toBe('waiting');
   });
 
   it('retries each job once, even if it fails again before the last batch', async () => {

@@ -1,4 +1,5 @@
 import { FlowProducer, Queue, Worker, type ConnectionOptions, type FlowJob, type Job } from 'bullmq';
+import { Queue as EarlierQueue } from 'bullmq-6.9.10';
 import { type Random, seededRandom } from '../../crash/seeded-random.js';
 
 const QUEUES = ['a', 'b'];
@@ -50,6 +51,7 @@ export class Side {
   said: unknown[] = [];
   /** Whether the command in progress ends in a step of several calls, which emits `drained` only at its end. */
   mayOmitDrained = false;
+  readonly #earlierQueues: Record<string, EarlierQueue>;
   #serial = 0;
   readonly #lastEvents: Record<string, string> = {};
 
@@ -62,6 +64,10 @@ export class Side {
     const byName = <Value>(create: (name: string) => Value) => Object.fromEntries(QUEUES.map((n) => [n, create(n)]));
     this.dice = new Dice(seed);
     this.queues = byName((name) => new Queue(name, options));
+    const isRedis = 'port' in connection;
+    this.#earlierQueues = isRedis
+      ? byName((name) => new EarlierQueue(name, { ...options, skipMetasUpdate: true }))
+      : {};
     this.workers = byName(
       (name) =>
         new Worker(name, null, {
@@ -79,7 +85,7 @@ export class Side {
   }
 
   async close(): Promise<void> {
-    const all = [...Object.values(this.queues), ...Object.values(this.workers), this.flows];
+    const all = [...[this.queues, this.#earlierQueues, this.workers].flatMap(Object.values), this.flows];
     await Promise.all(all.map((each) => each.close()));
   }
 
@@ -94,6 +100,12 @@ export class Side {
 
   queue(): Queue {
     return this.queues[this.say(this.dice.pick(QUEUES))];
+  }
+
+  /** On Redis, `retryJobs` and `promoteJobs` have begun to keep priorities. mmmq does what 6.9.10 does. */
+  queueForMoves(): Queue | EarlierQueue {
+    const queue = this.queue();
+    return this.#earlierQueues[queue.name] ?? queue;
   }
 
   /** Any stored job, or now and then one that was taken and may be gone. */
@@ -358,10 +370,10 @@ export const COMMANDS: Record<string, Command> = {
     1,
     (s) =>
       s
-        .queue()
+        .queueForMoves()
         .retryJobs(s.say({ state: s.dice.pick(['failed', 'completed'] as const), count: 2, timestamp: Date.now() })),
   ],
-  promoteJobs: [1, (s) => s.queue().promoteJobs({ count: 2 })],
+  promoteJobs: [1, (s) => s.queueForMoves().promoteJobs({ count: 2 })],
   upsertScheduler: [
     2,
     async (s) => {

@@ -2,7 +2,7 @@ import type { Job, JobRow, QueueState, Transaction } from '../state/index.js';
 import { keepLastAttempt } from './attempts.js';
 import { onChildRetried } from './flows.js';
 import type { Finished } from './metrics.js';
-import { delay, endDelay, enqueue, wait } from './placement.js';
+import { delay, emitWaiting, endDelay, enqueue, place, wait } from './placement.js';
 import { countOfStep } from './ranges.js';
 import { requireJob } from './refused.error.js';
 import { clearLogs, LOG } from './removal.js';
@@ -96,7 +96,8 @@ export function moveToWaiting(
   const jobs = queue.lists[state].upTo(untilMs, count);
   for (const found of jobs) {
     const job = state === 'delayed' ? found.copy() : reopen(tx, queue, found);
-    wait(tx, queue, job, false, state);
+    place(tx, queue, job, 'waiting');
+    emitWaiting(tx, queue, job, state);
   }
   return jobs.length >= count;
 }
