@@ -23,7 +23,7 @@ const TESTS = [
 ].join('|');
 const LIBRARIES = {
   oldest: ['pg', 'TypeORM', 'Knex', 'Drizzle', 'MikroORM', 'Kysely', 'Sequelize', 'Prisma'],
-  previous: ['MikroORM', 'Kysely'],
+  previous: ['MikroORM', 'Kysely', 'Drizzle'],
   middle: ['MikroORM', 'Kysely'],
   newest: ['Prisma 8'],
 };

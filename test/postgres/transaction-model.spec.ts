@@ -275,6 +275,16 @@ describe.each(Object.keys(TRANSACTION_LIBRARIES))('concurrent requests through %
     expect(received).toEqual(error === undefined ? ['released', 'declined'] : ['released']);
   });
 
+  if (name === 'Drizzle on postgres.js')
+    it('get the result of a slow statement that the COMMIT follows', async () => {
+      let statement: Promise<unknown> | undefined;
+      await library.transaction(async (handle) => {
+        statement = library.adapt(handle).query('SELECT 1 AS n FROM pg_sleep(0.4)', []).catch(String);
+        await setImmediate();
+      });
+      expect(await statement).toMatchObject([{ n: 1 }]);
+    });
+
   // This comes last, because nothing undoes the tracking.
   if (!/TypeORM|Prisma/.test(name)) return;
 

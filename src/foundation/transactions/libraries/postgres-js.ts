@@ -1,12 +1,16 @@
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { CALL_OUTLIVED } from '../no-transaction.js';
+import { fieldOf } from './handles.js';
 
 /*
  * While its connection is busy, a transaction of postgres.js puts each statement in a queue. It abandons that queue
  * when it ends, and does not show that it has. A statement after the COMMIT is then never sent, and never settles.
  * The queue keeps its order, so if a later statement gets a response first, the earlier one has been abandoned.
+ *
+ * From version 4, it rejects such a statement instead, without sending it.
  */
 
+const NOT_SENT: readonly unknown[] = ['UNSAFE_TRANSACTION', 'TRANSACTION_ROLLED_BACK'];
 const FIRST_PROBE_MS = 100;
 const MAX_PROBE_INTERVAL_MS = 1_000;
 
@@ -21,15 +25,26 @@ export function unlessAbandoned(transaction: PostgresJsTransaction, statement: P
   const abandoned = new Promise((_resolve, reject) => {
     // Both responses may arrive together, and the statement's passes through more promises.
     const onResponse = (): void => void setImmediate(() => reject(new Error(CALL_OUTLIVED)));
+    // A probe that was not sent says nothing about the statement, which may still commit.
+    const onError = (error: unknown): void => (wasNotSent(error) ? undefined : onResponse());
     // A probe can be abandoned too, so it is repeated.
     const probeAfter = (delayMs: number): void => {
       timer = setTimeout(() => {
         // It may reach another request's transaction. SHOW takes no snapshot there.
-        transaction.unsafe('SHOW transaction_isolation').then(onResponse, onResponse);
+        transaction.unsafe('SHOW transaction_isolation').then(onResponse, onError);
         probeAfter(Math.min(2 * delayMs, MAX_PROBE_INTERVAL_MS));
       }, delayMs);
     };
     probeAfter(FIRST_PROBE_MS);
   });
-  return Promise.race([statement, abandoned]).finally(() => clearTimeout(timer));
+  return Promise.race([statement, abandoned])
+    .catch((error: unknown) => {
+      // Drizzle wraps the driver's error.
+      throw wasNotSent(error) || wasNotSent(fieldOf(error, 'cause')) ? new Error(CALL_OUTLIVED) : error;
+    })
+    .finally(() => clearTimeout(timer));
+}
+
+function wasNotSent(error: unknown): boolean {
+  return NOT_SENT.includes(fieldOf(error, 'code'));
 }
