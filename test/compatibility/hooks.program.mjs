@@ -2,12 +2,13 @@
 // It runs the named programs side by side, and prints what each has seen.
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BullModule, getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
 import { Global, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { createObserveModule } from '@nestjs/observe';
 import { QueueEvents, Worker } from 'bullmq';
+// The version of those releases' time. 12.0.2 closes the workers before Nest waits for open requests.
+import { BullModule, getQueueToken, Processor, WorkerHost } from 'nestjs-bullmq-12.0.0';
 
 const { root, names, database, hooksFirst } = JSON.parse(process.env.SETTINGS);
 const { BrokerModule, messageOf, MMMQ_CONNECTION, MmmqModule, Producer, TopicQueueService } = await import(

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
-import { BullModule, getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
+// These hooks need open workers. Version 12.0.2 closes them in its own onModuleDestroy, and waits for their jobs.
+import { BullModule, getQueueToken, Processor, WorkerHost } from 'nestjs-bullmq-12.0.0';
 import {
   Controller,
   Get,
