@@ -92,7 +92,7 @@ it('lists a failed job with its error and log, retries it and removes it', async
   await open('/queue/mail?status=completed');
   await sees('welcome');
   await actionsOf('bounced').last().click();
-  await press('Confirm');
+  await page.getByRole('alertdialog').getByRole('button', { name: 'Clean' }).click();
   await page.getByText('bounced').waitFor({ state: 'detached' });
   expect((await queue.getCompleted()).map(({ id }) => id)).toEqual(['ann']);
 });

@@ -20,11 +20,11 @@ const PACKAGES = [
   '@node-rs/crc32',
   // An SDK may register after startup, so the API is loaded if it is installed.
   '@opentelemetry/api',
-  'content-type',
   'uuidv7',
   // The directory lock, and the loader of its addon.
   'fs-native-extensions',
   'bare-addon-resolve',
+  'bare-host-parser',
   'bare-module-resolve',
   'bare-semver',
   'require-addon',

@@ -28,6 +28,8 @@ async function createBroker(page: TutorialPage): Promise<string> {
   // In the application's own folder, npm would replace the linked packages.
   const { devDependencies } = JSON.parse(await readFile(join(app, 'package.json'), 'utf8'));
   const dependencies = Object.fromEntries(FROM_REGISTRY.map((name) => [name, devDependencies[name]]));
+  // A peer of Vitest, which --legacy-peer-deps leaves out.
+  dependencies['vite'] = '8';
   await writeFile(join(parent, 'package.json'), JSON.stringify({ private: true, dependencies }));
   await run(parent, 'npm', 'install', '--prefer-offline', '--ignore-scripts', '--no-audit', '--legacy-peer-deps');
   await page.writeFiles(app);

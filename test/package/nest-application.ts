@@ -57,7 +57,9 @@ export class NestApplication {
     // Nest 10 does not set esModuleInterop.
     if (major === 10) await edit(join(dir, 'test/app.e2e-spec.ts'), 'import request', 'import * as request');
     const app = new NestApplication(dir, databaseUrl);
-    const packages = [...(major < 12 ? OLDER_PEERS : []), ...OPTIONAL_PEERS, `@nestjs/platform-fastify@${major}`];
+    // The adapter 11.2.12 requires an ES module, which Jest cannot load as Nest 11 sets it up.
+    const fastify = `@nestjs/platform-fastify@${major === 11 ? '11.2.8' : major}`;
+    const packages = [...(major < 12 ? OLDER_PEERS : []), ...OPTIONAL_PEERS, fastify];
     packages.push(...queuePackages(major), ...ordinaryPackages(major), `@nestjs/cqrs@${major}`);
     await app.add([tarball, ...packages]);
     return app;

@@ -263,7 +263,7 @@ describe('missing tables', () => {
   async function updateWithMikroOrm(schemaGenerator) {
     const options = { clientUrl: shop().url, discovery: { warnWhenNoEntities: false }, schemaGenerator };
     const orm = await MikroORM.init(options);
-    await orm.schema.updateSchema().finally(() => orm.close());
+    await orm.schema.update().finally(() => orm.close());
   }
 
   it('are reported after MikroORM has dropped them all, which ignoreSchema prevents', async () => {

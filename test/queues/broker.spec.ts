@@ -110,7 +110,7 @@ describe('BullMQ on a standalone broker', () => {
     const as = (name: string) => ({ connection: mmmqConnection({ url, token: `secret-of-${name}` }) });
     const [mail, reports] = [kept(new Queue('mail', as('mail'))), kept(new Queue('reports', as('all')))];
     const [flows, worker] = [kept(new FlowProducer(as('all'))), kept(new Worker('mail', null, as('mail')))];
-    const children = ['sent', 'failed', 'removed', 'drained'].map((name) => ({
+    const children = ['sent', 'bounced', 'removed', 'drained'].map((name) => ({
       name,
       queueName: 'mail',
       opts: { jobId: name },
@@ -125,7 +125,7 @@ describe('BullMQ on a standalone broker', () => {
     await mail.drain();
     await mail.retryJobs();
     await fail();
-    expect(await mail.clean(0, 0, 'failed')).toEqual(['failed']);
+    expect(await mail.clean(0, 0, 'failed')).toEqual(['bounced']);
     expect(await reports.getWaitingCount()).toBe(1);
 
     const { job } = await flows.add({ name: 'x', queueName: 'mail', children: [{ name: 'y', queueName: 'reports' }] });

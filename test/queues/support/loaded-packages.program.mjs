@@ -1,12 +1,13 @@
 // Prints which of the driver and Nest are loaded after a job has been added through each connection.
-import { createRequire, register } from 'node:module';
+import { createRequire, registerHooks } from 'node:module';
 
 // Nest is made of ES modules, which no cache lists. An import of it fails instead.
-const hook = `export function resolve(name, context, next) {
-  if (name.startsWith('@nestjs/')) throw new Error(context.parentURL + ' imports ' + name);
-  return next(name, context);
-}`;
-register(`data:text/javascript,${encodeURIComponent(hook)}`);
+registerHooks({
+  resolve(name, context, next) {
+    if (name.startsWith('@nestjs/')) throw new Error(context.parentURL + ' imports ' + name);
+    return next(name, context);
+  },
+});
 const { Queue } = await import('bullmq');
 const { mmmqConnection } = await import('../../../dist/jobs/bullmq/index.js');
 
