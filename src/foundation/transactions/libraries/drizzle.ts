@@ -2,7 +2,7 @@ import { InvalidValueError } from '../../core/index.js';
 import { wrongHandle } from '../no-transaction.js';
 import type { OutboxTransaction } from '../transaction.port.js';
 import { failing, fieldOf, startNow } from './handles.js';
-import { type PostgresJsTransaction, unlessAbandoned } from './postgres-js.js';
+import { inCallOrder, type PostgresJsTransaction, unlessAbandoned } from './postgres-js.js';
 import { hasMethod, hasMethodOf } from './recognition.js';
 import { templateOf } from './sql-template.js';
 
@@ -40,10 +40,11 @@ export function drizzleTransaction<Query>(
         ),
     );
   const client = fieldOf(fieldOf(transaction, 'session'), 'client');
+  const sender = inCallOrder(transaction);
   return {
     query: async (text, values) => {
       const statement = startNow(() =>
-        transaction.execute(sql(templateOf(text), ...values.map((value) => sql.param(value)))),
+        sender.execute(sql(templateOf(text), ...values.map((value) => sql.param(value)))),
       );
       return hasMethod(client, 'savepoint') ? unlessAbandoned(client as PostgresJsTransaction, statement) : statement;
     },

@@ -1,6 +1,7 @@
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { CALL_OUTLIVED } from '../no-transaction.js';
 import { fieldOf } from './handles.js';
+import { hasMethod } from './recognition.js';
 
 /*
  * While its connection is busy, a transaction of postgres.js puts each statement in a queue. It abandons that queue
@@ -16,7 +17,21 @@ const MAX_PROBE_INTERVAL_MS = 1_000;
 
 /** The `sql` that postgres.js passes to the callback of `begin`. */
 export interface PostgresJsTransaction {
-  unsafe(text: string): PromiseLike<unknown>;
+  unsafe(text: string, ...rest: unknown[]): PromiseLike<unknown> & { execute(): unknown };
+}
+
+/**
+ * Version 4 sends a SAVEPOINT one microtask sooner than a statement that Drizzle awaits, so it would overtake the mark
+ * of an earlier call. This view of Drizzle's `tx` starts each statement at once. The application's objects stay as
+ * they are.
+ */
+export function inCallOrder<Tx extends object>(tx: Tx): Tx {
+  const session = fieldOf(tx, 'session') as object;
+  const client = fieldOf(session, 'client') as PostgresJsTransaction;
+  // The transactions of version 3 have no `begin`.
+  if (!hasMethod(client, 'savepoint') || !hasMethod(client, 'begin')) return tx;
+  const eager = { unsafe: (text: string, ...rest: unknown[]): unknown => client.unsafe(text, ...rest).execute() };
+  return Object.create(tx, { session: { value: Object.create(session, { client: { value: eager } }) } }) as Tx;
 }
 
 /** Settles as the statement does, or rejects if its transaction has abandoned it. */
