@@ -8,11 +8,14 @@
   </parent>
   <artifactId>mirror-maker</artifactId>
   <packaging>pom</packaging>
+  <properties>
+    <mirror.version>4.3.2</mirror.version>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-mirror</artifactId>
-      <version>${kafka.version}</version>
+      <version>${mirror.version}</version>
     </dependency>
   </dependencies>
 </project>

@@ -71,7 +71,7 @@ export class SchemaRegistryServer {
    * @returns the URL that accepts only this header `authorization`
    */
   secured(certificate: { readonly cert: string; readonly key: string }, authorization: string): Promise<string> {
-    return this.gateway(createServer(certificate), 'https', { authorization }, {});
+    return this.gateway(createServer(certificate), 'https', { authorization }, (path) => path);
   }
 
   /**
@@ -82,19 +82,26 @@ export class SchemaRegistryServer {
     headers: Readonly<Record<string, string>>,
     ids: Readonly<Record<string, string>>,
   ): Promise<string> {
-    return this.gateway(createPlainServer(), 'http', headers, ids);
+    return this.gateway(createPlainServer(), 'http', headers, (path) =>
+      path.replace(/guids\/([\w-]+)/, (_, guid: string) => `ids/${ids[guid] ?? 99_999}`),
+    );
+  }
+
+  /** Returns a URL at which the subject is gone. Apicurio refuses to delete one that another schema refers to. */
+  withoutSubject(subject: string): Promise<string> {
+    return this.gateway(createPlainServer(), 'http', {}, (path) => path.replace(subject, 'gone'));
   }
 
   private async gateway(
     gateway: Server,
     scheme: string,
     required: Readonly<Record<string, string>>,
-    ids: Readonly<Record<string, string>>,
+    rewrite: (path: string) => string,
   ): Promise<string> {
     const { origin, pathname } = new URL(this.url);
     gateway.on('request', (incoming, response) => {
       const { method, headers } = incoming;
-      const path = incoming.url?.replace(/guids\/([\w-]+)/, (_, guid: string) => `ids/${ids[guid] ?? 99_999}`);
+      const path = rewrite(incoming.url ?? '/');
       if (Object.entries(required).some(([name, value]) => headers[name] !== value))
         return void response.writeHead(401).end(JSON.stringify({ message: `refused ${headers.authorization}` }));
       const forwarded = request(origin, { path, method, headers, agent: false }, (reply) =>

@@ -175,7 +175,7 @@ describe('chaos', () => {
 });
 
 /**
- * Shows why this package has its own producer. Version 1 of the library, the only one for Node 20, loses acknowledged
+ * Shows why this package has its own producer. Version 1 of the library loses acknowledged
  * records; version 2 does not. Under the chaos above, version 1 settles nothing and throws uncatchable errors, so each
  * fault is injected separately here.
  */

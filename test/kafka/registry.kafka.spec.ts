@@ -245,7 +245,9 @@ describe('a schema registry', () => {
     const schemas = [1, 2].map(() => avroRecord([...AVRO_FIELDS, { name: 'placedOn', type: 'string' }], 'Deleted'));
     const contract = encodedOrder('AVRO', schemas);
     const encoder = await encoderOf(contract);
-    await server.call('DELETE', `/subjects/${kafka.topic}-shop.DeletedEnvelope`);
+    // After the first deletion, the registry still serves the schema by its id.
+    for (const query of ['', '?permanent=true'])
+      await server.call('DELETE', `/subjects/${kafka.topic}-shop.DeletedEnvelope${query}`);
     await expect(compile(contract)).rejects.toThrow(/must be in the schema registry/);
     await createTopics();
     await write([encoder.encode(ORDER_DRAFT).envelope], ORDER_HEADERS);
@@ -312,8 +314,8 @@ describe('a schema registry', () => {
     expect(await decode(avro, '0204')).toBe('{"f0":{"f0":{"f0":1}},"f1":{"f0":2}}');
     expect(await decode(proto, '000a020801')).toBe('{"part":{"a":1}}');
     expect(await decode(invalid, '00')).toMatch(/it is not valid PROTOBUF: .*Missing/);
-    await server.call('DELETE', `/subjects/${kafka.topic}-file`);
-    expect(await (await decoderOf())(proto, '00')).toMatch(/has no schema/);
+    const url = await server.withoutSubject(`${kafka.topic}-file`);
+    expect(await (await decoderOf({ url }))(proto, '00')).toMatch(/has no schema/);
   });
 
   it("gives the listener each record's type name and schema id [S22]", async () => {
