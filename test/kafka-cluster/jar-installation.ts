@@ -12,6 +12,7 @@ import {
   versionIn,
   wantedDebeziumVersion,
   wantedKafkaVersion,
+  wantedMirrorVersion,
 } from './pom.js';
 
 const run = promisify(execFile);
@@ -174,7 +175,7 @@ export async function fetchSchemaRegistry(): Promise<{ readonly java: string; re
 
 /** Downloads the two jars that MirrorMaker 2 adds to Kafka's. */
 export async function fetchMirrorMaker(): Promise<string> {
-  const version = await versionIn('mirror.pom.xml', 'mirror');
+  const version = await wantedMirrorVersion();
   const selection = ['-DincludeArtifactIds=connect-mirror,connect-mirror-client'];
   return await download(`mirror-${version}`, `MirrorMaker ${version}`, 'mirror.pom.xml', selection);
 }

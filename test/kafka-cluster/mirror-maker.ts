@@ -1,8 +1,9 @@
 import { once } from 'node:events';
 import { cp, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { fetchMirrorMaker } from './jar-installation.js';
+import { fetchMirrorMaker, JarInstallation } from './jar-installation.js';
 import type { KafkaCluster } from './kafka-cluster.js';
+import { wantedMirrorVersion } from './pom.js';
 
 /**
  * Starts MirrorMaker 2, which copies topics and group offsets under their own names. It ends with the standby.
@@ -32,11 +33,13 @@ export async function startMirrorMaker(source: KafkaCluster, standby: KafkaClust
   await writeFile(file, properties.join('\n'));
   const name = `${basename(standby.directory)}-mirror`;
   const options = { name, memoryMb: 256, classes: `${jars}/*` };
-  const child = standby.spawnJava('org.apache.kafka.connect.mirror.MirrorMaker', options, [file]);
+  // It needs the Kafka jars of its own version.
+  const installation = await JarInstallation.find(await wantedMirrorVersion());
+  const child = standby.spawnJava('org.apache.kafka.connect.mirror.MirrorMaker', options, [file], installation);
   for (const stream of [child.stdout, child.stderr]) stream?.resume();
   const ended = once(child, 'exit');
   return async () => {
-    standby.installation.signal(name, child, 'SIGKILL');
+    installation.signal(name, child, 'SIGKILL');
     await ended;
   };
 }

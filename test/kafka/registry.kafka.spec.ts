@@ -315,7 +315,7 @@ describe('a schema registry', () => {
     expect(await decode(proto, '000a020801')).toBe('{"part":{"a":1}}');
     expect(await decode(invalid, '00')).toMatch(/it is not valid PROTOBUF: .*Missing/);
     const url = await server.withoutSubject(`${kafka.topic}-file`);
-    expect(await (await decoderOf({ url }))(proto, '00')).toMatch(/has no schema/);
+    expect(await (await decoderOf({ url }))(proto, '00')).toMatch(/the subject \S+-file, which is missing/);
   });
 
   it("gives the listener each record's type name and schema id [S22]", async () => {
