@@ -1,6 +1,6 @@
 import { jest } from '@jest/globals';
 
-// These packages require Nest, which Jest cannot require while it is also being imported. They get the real modules.
+// These packages require Nest, which Jest can only import on the Node 22 of the Wine run. They get the real modules.
 for (const name of [
   '@nestjs/common',
   '@nestjs/core',
