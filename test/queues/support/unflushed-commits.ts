@@ -1,4 +1,4 @@
-import { setTimeout } from 'node:timers/promises';
+import { execFileSync } from 'node:child_process';
 import { CuttableProxy } from '../../cluster/cuttable-proxy.js';
 import type { LocalPostgres } from '../../postgres/local-postgres.js';
 import { sql, untilTrue } from '../../support/postgres-engine.js';
@@ -14,18 +14,29 @@ async function walWriterOf(url: string): Promise<number | undefined> {
   return rows[0]?.[0] as number | undefined;
 }
 
-/** @returns its process id */
-export async function freezeWalWriter(url: string, patienceMs = 1_000): Promise<number> {
+function isStopped(pid: number): boolean {
+  return execFileSync('ps', ['-o', 'stat=', '-p', `${pid}`], { encoding: 'utf8' }).includes('T');
+}
+
+/**
+ * Freezes it only while it sleeps. If it holds a lock, every commit would wait. If it waits for one, it would take the
+ * next wake-up, and the commits that wait behind it would never get theirs.
+ * @returns its process id
+ */
+export async function freezeWalWriter(url: string): Promise<number> {
   let pid: number | undefined;
   await untilTrue(async () => (pid = await walWriterOf(url)) !== undefined);
-  process.kill(pid as number, 'SIGSTOP');
-  // If it was stopped within a write, it holds a lock that every commit needs. The server's default may not flush.
-  const probe = sql(url, `SET LOCAL synchronous_commit = local; ${WRITE}`);
-  if (await Promise.race([probe.then(() => true), setTimeout(patienceMs, false)])) return pid as number;
-  process.kill(pid as number, 'SIGCONT');
-  await probe;
-  // The machine may only be slow.
-  return freezeWalWriter(url, 2 * patienceMs);
+  const writer = pid as number;
+  await untilTrue(async () => {
+    process.kill(writer, 'SIGSTOP');
+    await untilTrue(() => isStopped(writer));
+    const isAsleep = (await sql(url, "SELECT FROM pg_stat_activity WHERE wait_event = 'WalWriterMain'")).length > 0;
+    if (!isAsleep) process.kill(writer, 'SIGCONT');
+    return isAsleep;
+  });
+  // Earlier commits must survive a crash. The server's default may not flush.
+  await sql(url, `SET LOCAL synchronous_commit = local; ${WRITE}`);
+  return writer;
 }
 
 export async function configure(url: string, name: string, value: string): Promise<void> {
