@@ -37,7 +37,12 @@ async function settingsOf<Name extends string>(
   entity: string,
   names: readonly Name[],
 ): Promise<Record<Name, string>> {
-  const printed = await kafkaTool(cluster, 'kafka.admin.ConfigCommand', ['--describe', '--all', `--${type}`, entity]);
+  const printed = await kafkaTool(cluster, 'org.apache.kafka.tools.ConfigCommand', [
+    '--describe',
+    '--all',
+    `--${type}`,
+    entity,
+  ]);
   const settings = new Map(
     [...printed.matchAll(/^ {2}(\S+?)=(\S*) /gm)].map(([, name = '', value = '']) => [name, value]),
   );
