@@ -12,7 +12,6 @@ import {
   versionIn,
   wantedDebeziumVersion,
   wantedKafkaVersion,
-  wantedMirrorVersion,
 } from './pom.js';
 
 const run = promisify(execFile);
@@ -175,8 +174,8 @@ export async function fetchSchemaRegistry(): Promise<{ readonly java: string; re
 
 /** Downloads the two jars that MirrorMaker 2 adds to Kafka's. */
 export async function fetchMirrorMaker(): Promise<string> {
-  const version = await wantedMirrorVersion();
-  const selection = ['-DincludeArtifactIds=connect-mirror,connect-mirror-client'];
+  const version = await wantedKafkaVersion();
+  const selection = [`-Dkafka.version=${version}`, '-DincludeArtifactIds=connect-mirror,connect-mirror-client'];
   return await download(`mirror-${version}`, `MirrorMaker ${version}`, 'mirror.pom.xml', selection);
 }
 

@@ -161,13 +161,8 @@ export class KafkaCluster extends KafkaAdministration {
   }
 
   /** Runs a Java class with piped output. The process does not outlive the cluster. */
-  spawnJava(
-    className: string,
-    options: Omit<ClassOptions, 'directory'>,
-    args: readonly string[],
-    installation: Installation = this.installation,
-  ): ChildProcess {
-    const { directory } = this;
+  spawnJava(className: string, options: Omit<ClassOptions, 'directory'>, args: readonly string[]): ChildProcess {
+    const { directory, installation } = this;
     const java = installation.classArguments(className, { ...options, directory });
     return this.watchdog.spawn(installation.command, [...java, ...args], { cwd: directory, output: 'pipe' });
   }

@@ -1,9 +1,8 @@
 import { once } from 'node:events';
 import { cp, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { fetchMirrorMaker, JarInstallation } from './jar-installation.js';
+import { fetchMirrorMaker } from './jar-installation.js';
 import type { KafkaCluster } from './kafka-cluster.js';
-import { wantedMirrorVersion } from './pom.js';
 
 /**
  * Starts MirrorMaker 2, which copies topics and group offsets under their own names. It ends with the standby.
@@ -33,13 +32,11 @@ export async function startMirrorMaker(source: KafkaCluster, standby: KafkaClust
   await writeFile(file, properties.join('\n'));
   const name = `${basename(standby.directory)}-mirror`;
   const options = { name, memoryMb: 256, classes: `${jars}/*` };
-  // It needs the Kafka jars of its own version.
-  const installation = await JarInstallation.find(await wantedMirrorVersion());
-  const child = standby.spawnJava('org.apache.kafka.connect.mirror.MirrorMaker', options, [file], installation);
+  const child = standby.spawnJava('org.apache.kafka.connect.mirror.MirrorMaker', options, [file]);
   for (const stream of [child.stdout, child.stderr]) stream?.resume();
   const ended = once(child, 'exit');
   return async () => {
-    installation.signal(name, child, 'SIGKILL');
+    standby.installation.signal(name, child, 'SIGKILL');
     await ended;
   };
 }

@@ -8,14 +8,11 @@
   </parent>
   <artifactId>mirror-maker</artifactId>
   <packaging>pom</packaging>
-  <properties>
-    <mirror.version>4.3.2</mirror.version>
-  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-mirror</artifactId>
-      <version>${mirror.version}</version>
+      <version>${kafka.version}</version>
     </dependency>
   </dependencies>
 </project>

@@ -14,10 +14,6 @@ export function wantedDebeziumVersion(): Promise<string> {
   return versionIn(DEBEZIUM_POM, 'debezium');
 }
 
-export function wantedMirrorVersion(): Promise<string> {
-  return versionIn('mirror.pom.xml', 'mirror');
-}
-
 export async function versionIn(file: string, product: string): Promise<string> {
   const pom = join(kafkaClusterDirectory(), file);
   const version = new RegExp(`<${product}\\.version>(.*?)<`).exec(await readFile(pom, 'utf8'))?.[1];
