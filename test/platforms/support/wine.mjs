@@ -41,7 +41,7 @@ export async function installWindowsNode(dir) {
   // micromamba refuses the remains of a failed installation.
   await rm(join(dir, 'win'), { recursive: true, force: true });
   const create = ['micromamba', 'create', '-y', '-p', join(dir, 'win'), '-c', 'conda-forge', '--platform', 'win-64'];
-  // Older than the supported version. It is the newest build that has been run under Wine 8.
+  // Older than the supported version: under Wine 8, Node 26 cannot reserve its memory, and aborts at startup.
   await run([...create, 'nodejs=22'], dir);
   await writeFile(join(dir, 'wine.cjs'), NO_KEEP_ALIVE);
   await writeFile(join(dir, 'bcryptprimitives.def'), MISSING_DLL);
