@@ -81,6 +81,19 @@ describe.each(STORES)('on %s', (kind) => {
     ]);
   });
 
+  it('"mmmq dead-letters" knows a handler without dead letters after its application has stopped', async () => {
+    const { store, shop } = await shopWithTwoEvents();
+    await shop.close();
+    const list = (name) => store.mmmq('dead-letters', 'list', name);
+    for (const name of ['mailer', 'digest'])
+      expect(await list(name)).toEqual({ code: 0, output: '', notes: 'No open dead letters found.\n' });
+    expect(await list('mailr')).toMatchObject({ code: 5, notes: 'mmmq: there is no dispatcher "mailr"\n' });
+
+    await store.mmmq('dead-letters', 'discard', 'mailer', '--all', '--reason', 'test', '--yes');
+    const next = await store.start(PUBLISH, { imports: imports(), providers: [Handlers] });
+    await untilTrue(async () => (await next.call('tasks')).items[0].state === 'done');
+  });
+
   it('"mmmq find" calls no event handled that is only copied or waits', async () => {
     const { store } = await shopWithTwoEvents();
     const { items } = JSON.parse((await store.mmmq('find', 'o-7', '--json')).output);

@@ -115,11 +115,11 @@ export class DeadLettersService {
   }
 
   /**
-   * @throws {OperationError} 404 if the dispatcher is not defined and has no dead-letter topic
+   * @throws {OperationError} 404 if the store does not know the dispatcher, and it has no dead-letter topic
    * @internal
    */
   logOf(dispatcher: string): DeadLetterLog {
-    if ((this.directory.get(dispatcher) ?? this.topicQueues.topicQueue(deadLetterTopic(dispatcher))) === undefined)
+    if ((this.directory.known(dispatcher) ?? this.topicQueues.topicQueue(deadLetterTopic(dispatcher))) === undefined)
       throw new OperationError(404, `there is no dispatcher ${JSON.stringify(dispatcher)}`);
     return this.logs.of(dispatcher);
   }
