@@ -100,7 +100,7 @@ export class ListenerCalls {
     const { size } = this.unfinished;
     this.log.logger.warn(
       `${size === 1 ? '1 delivery' : `${size} deliveries`} did not finish before the shutdown timeout, and will be ` +
-        'retried; raise the option shutdownGraceMs to give listeners more time',
+        'retried; raise the option shutdownGraceMs (in MmmqModule, under events) to give listeners more time',
     );
     // Their timers and connections would keep the process alive.
     for (const call of this.unfinished) this.finish(call, STOPPING);

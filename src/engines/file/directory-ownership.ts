@@ -125,7 +125,8 @@ export async function ensureRootDirectory(fileSystem: FileSystem, rootDir: strin
     throw new MmmqError(
       error.code,
       `the data directory ${rootDir} cannot be used (${error.message}): set mmmq.broker.storage.root-dir ` +
-        '(embedded: storage.rootDir of BrokerModule) to a directory that this process can write to or create',
+        '(embedded: store of MmmqModule, or storage.rootDir of BrokerModule) to a directory that this process can ' +
+        'write to or create',
       { cause: error },
     );
   }
