@@ -1,5 +1,5 @@
 import { readdir } from 'node:fs/promises';
-import { register } from 'node:module';
+import { registerHooks } from 'node:module';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { INSTRUMENTER_CONSTANTS } from '@stryker-mutator/api/core';
@@ -62,7 +62,7 @@ class InProcessRunner {
   async #loadSpecs() {
     // Errors that a mutant causes after its test has ended must not be blamed on the next mutant.
     for (const event of ['uncaughtException', 'unhandledRejection']) process.on(event, () => undefined);
-    register('./typescript.loader.mjs', import.meta.url);
+    registerHooks(await import('./typescript.loader.mjs'));
     // Listed only now, because the working directory has changed to Stryker's sandbox.
     const files = [];
     for (const folder of FOLDERS)

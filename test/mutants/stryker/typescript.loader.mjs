@@ -1,6 +1,6 @@
-import { readFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { transform } from '@swc/core';
+import { transformSync } from '@swc/core';
 import jestConfig from '../../../jest.config.mjs';
 
 /*
@@ -11,17 +11,17 @@ import jestConfig from '../../../jest.config.mjs';
 const [[, [, options]]] = Object.entries(jestConfig.projects[0].transform);
 const JEST_GLOBALS = new URL('jest-globals.mjs', import.meta.url).href;
 
-export async function resolve(specifier, context, next) {
+export function resolve(specifier, context, next) {
   if (specifier === '@jest/globals') return { url: JEST_GLOBALS, shortCircuit: true };
   const isSource = /^\.{1,2}\/.*\.c?js$/.test(specifier) && context.parentURL?.endsWith('.ts');
   return next(isSource ? specifier.replace(/js$/, 'ts') : specifier, context);
 }
 
-export async function load(url, context, next) {
+export function load(url, context, next) {
   if (!/\.c?ts$/.test(url)) return next(url, context);
   const isCommonJs = url.endsWith('.cts');
   const filename = fileURLToPath(url);
-  const { code } = await transform(await readFile(filename, 'utf8'), {
+  const { code } = transformSync(readFileSync(filename, 'utf8'), {
     ...options,
     ...(isCommonJs && { module: { ...options.module, type: 'commonjs' } }),
     filename,
