@@ -8,6 +8,9 @@ import { DryRunStatus, MutantRunStatus, TestStatus } from '@stryker-mutator/api/
 import { addEventHandler, getState, run } from 'jest-circus';
 import { EXCLUDED_FOLDER, FOLDERS } from './folders.mjs';
 
+/** Another spec removes this limit for the whole process, so the test would seem to kill every mutant. */
+const NEEDS_OWN_PROCESS = "limits the requests that a real file's syncs put in the pool";
+
 /**
  * Runs the specs for Stryker in a process that loads them once, using Jest's own test functions and matchers. Stryker's
  * Jest runner reloads every module for every mutant, which takes seconds while the tests take milliseconds. All mutants
@@ -71,7 +74,7 @@ class InProcessRunner {
       if (!file.endsWith('.spec.ts') || file.startsWith(EXCLUDED_FOLDER)) continue;
       await import(pathToFileURL(resolve(file)).href);
       for (const test of testsIn(getState().rootDescribeBlock)) {
-        if (this.#names.has(test)) continue;
+        if (this.#names.has(test) || test.name === NEEDS_OWN_PROCESS) continue;
         const name = `${file}: ${titleOf(test)}`;
         this.#names.set(test, name);
         this.#tests.set(name, test);
