@@ -2,12 +2,27 @@
 import cluster from 'node:cluster';
 import { once } from 'node:events';
 import { writeSync } from 'node:fs';
+import { setTimeout } from 'node:timers/promises';
 
 async function fork() {
   const worker = cluster.fork();
   const [{ port }] = await once(worker, 'listening');
   console.log(`listening on ${port}`);
   return worker;
+}
+
+/** When a server closes, Node and Nest drop each connection whose first request has not arrived, also without mmmq. */
+function closeOnlyWithoutNewConnections(adapter) {
+  const unread = new Set();
+  adapter
+    .getHttpServer()
+    .on('connection', (socket) => unread.add(socket.once('close', () => unread.delete(socket))))
+    .on('request', ({ socket }) => unread.delete(socket));
+  const close = adapter.close.bind(adapter);
+  adapter.close = async () => {
+    while (unread.size > 0) await setTimeout(5);
+    return close();
+  };
 }
 
 if (cluster.isPrimary) {
@@ -54,9 +69,16 @@ if (cluster.isPrimary) {
   decorate('mail', MessageListener('order.created'));
   Controller('orders')(Orders);
 
-  class AppModule {}
+  class AppModule {
+    // The primary can pass on a connection until it learns that this server has closed. If this process exited
+    // before it handed that connection back, the request would hang.
+    async onApplicationShutdown() {
+      await once(cluster.worker.disconnect(), 'disconnect');
+    }
+  }
   const imports = [LocalModule.forRoot({ shared: true }), OperationsModule.forRoot({ devSignIn: true })];
   Module({ imports, controllers: [Orders] })(AppModule);
   const app = await NestFactory.create(AppModule, { logger: ['error'] });
+  closeOnlyWithoutNewConnections(app.getHttpAdapter());
   await app.enableShutdownHooks().listen(Number(process.env.PORT), '127.0.0.1');
 }
