@@ -12,7 +12,7 @@ import { until } from '../support/until.js';
 
 const start = nodeProcesses();
 const newDirectory = temporaryDirectories();
-/** Each client's pause between its connection and its request. A slow client is likely to have a shutdown in between. */
+/** Each client's pause between its connection and its request. A shutdown is likely to fall into a long one. */
 const PAUSES_MS = { a: 0, b: 0, c: 0, d: 150, e: 200, f: 250 };
 
 async function post(url: string, pauseMs: number) {
