@@ -95,6 +95,22 @@ describe('a guest', () => {
     expect((await guest.get('overview')).problems).toMatchObject([{ kind: 'schedule', schedule: 'nightly' }]);
   });
 
+  it.each([
+    ['an application without it', (engine) => engine, []],
+    ['only another guest', guestOn, [{ kind: 'schedule', severity: 'error', schedule: 'nightly' }]],
+  ])("judges a stopped node's late schedule while %s runs", async (_name, asNode, problems) => {
+    const [first, second] = cluster.engines;
+    const old = await cluster.start(first, { billing: null, broker: nightly() });
+    await until(() => keysOf(first, 'schedule-node/').length === 1 && keysOf(first, 'schedule-progress/').length === 1);
+    await old.close();
+    await cluster.start(asNode(second), { billing: null });
+    const guest = await cluster.start(guestOn(second.peer()), { billing: null });
+    const inTwoDays = Date.now() + 2 * 86_400_000;
+    jest.spyOn(Date, 'now').mockReturnValue(inTwoDays);
+    expect((await guest.get('overview')).problems).toMatchObject(problems);
+    expect((await guest.get('schedules')).items).toMatchObject([{ name: 'nightly' }]);
+  });
+
   it('sees at its first request that a lone application is running, and adds nothing to it', async () => {
     const engine = new MemoryEngine();
     const app = await cluster.start(engine);

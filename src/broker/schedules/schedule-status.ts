@@ -28,6 +28,8 @@ export interface ScheduleFacts {
   readonly progress: Progress | undefined;
   /** Undefined for a schedule from the admin API. */
   readonly definition: Definition | undefined;
+  /** Only stopped nodes define it, and a running application will soon delete their entries. So it is not late. */
+  readonly isRemoved: boolean;
   /** Why this node cannot store the progress. */
   readonly unsavedReason: string | undefined;
   /** The last one of each listener or dispatcher. */
@@ -120,13 +122,13 @@ function lastRunOf({ runs, progress }: ScheduleFacts): ScheduleOutcome | undefin
 
 function statusOf(
   schedule: Schedule,
-  { progress, definition, nowMs }: ScheduleFacts,
+  { progress, definition, isRemoved, nowMs }: ScheduleFacts,
 ): { readonly nextAt: number; readonly failure: Omit<Failure, 'of'> | undefined } {
   const failure = progress?.failure?.of === schedule.fingerprint ? progress.failure : undefined;
   try {
     // An older leader does not know the schedules of other nodes, and never stores progress for them.
     const nextAt = schedule.nextAt(progress, Math.min(nowMs, definition?.node?.startedAtMs ?? nowMs));
-    if (failure !== undefined || nowMs - nextAt <= GRACE_MS) return { nextAt, failure };
+    if (failure !== undefined || isRemoved || nowMs - nextAt <= GRACE_MS) return { nextAt, failure };
     return { nextAt, failure: { cause: 'not-run', reason: 'no node has published its message', since: nextAt } };
   } catch (error) {
     const since = schedule.sinceMs ?? nowMs;

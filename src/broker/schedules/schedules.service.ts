@@ -9,6 +9,7 @@ import {
 import { type Clock, Coalescer, Semaphore } from '../../foundation/common/async/index.js';
 import { SafeLogger } from '../../foundation/common/telemetry/index.js';
 import { ENGINE, type Engine, errorMessage, type Leadership, OperationError } from '../../foundation/core/index.js';
+import { DispatcherSupervisor } from '../dispatcher/index.js';
 import { DeadLettersService, Role } from '../management/index.js';
 import {
   BROKER_SETTINGS,
@@ -60,6 +61,7 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(BROKER_SETTINGS) settings: Pick<WithSecrets, 'schedules' | 'message'>,
     @Inject(DeadLettersService) private readonly deadLetters?: DeadLettersService,
+    @Inject(DispatcherSupervisor) private readonly supervisor?: DispatcherSupervisor,
   ) {
     this.clock = topicQueues.clock;
     this.role = new Role(engine, 'schedules', this.logger);
@@ -302,14 +304,17 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
   private viewsOf(schedules: readonly Schedule[]): readonly ScheduleView[] {
     const nowMs = this.clock.now();
     const [runsByName, runningByName] = [this.lastRuns.all(), this.runRecords.running(nowMs)];
+    const seesApplication = this.engine.isGuest === true && this.supervisor?.directory.hasOnlyGuests === false;
     return schedules.map((schedule) => {
       const { name } = schedule;
+      const definition = this.fixed.find(name);
       return viewOf(schedule, {
         progress: this.progress.get(name),
         unsavedReason: this.progress.problemOf(name),
         runs: runsByName.get(name.toLowerCase()) ?? [],
         running: runningByName.get(name),
-        definition: this.fixed.find(name),
+        definition,
+        isRemoved: seesApplication && definition?.schedule === schedule && definition.node === undefined,
         nowMs,
       });
     });
