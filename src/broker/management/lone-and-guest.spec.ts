@@ -97,7 +97,7 @@ describe('a guest', () => {
 
   it.each([
     ['an application without it', (engine) => engine, []],
-    ['only another guest', guestOn, [{ kind: 'schedule', severity: 'error', schedule: 'nightly' }]],
+    ['only another guest', guestOn, [{ severity: 'error', message: expect.stringMatching(/nightly.*Start the app/) }]],
   ])("judges a stopped node's late schedule while %s runs", async (_name, asNode, problems) => {
     const [first, second] = cluster.engines;
     const old = await cluster.start(first, { billing: null, broker: nightly() });

@@ -19,6 +19,8 @@ const REMEDIES: Record<ScheduleFailure['cause'], string> = {
   'not-run': 'Check the node with the role schedules in "mmmq nodes", and its clock; upgrade it if it is older',
 };
 
+const START_REMEDY = 'Start the application, which is not running';
+
 export interface FieldWarning {
   readonly field: 'cron' | 'timezone';
   readonly rule: string;
@@ -28,6 +30,8 @@ export interface ScheduleFacts {
   readonly progress: Progress | undefined;
   /** Undefined for a schedule from the admin API. */
   readonly definition: Definition | undefined;
+  /** No live node takes work, so none runs schedules. */
+  readonly hasOnlyGuests: boolean;
   /** Only stopped nodes define it, and a running application will soon delete their entries. So it is not late. */
   readonly isRemoved: boolean;
   /** Why this node cannot store the progress. */
@@ -104,10 +108,14 @@ export function viewOf(schedule: Schedule, facts: ScheduleFacts): ScheduleView {
     lastRun: lastRunOf(facts),
     running: facts.running,
     problem: failure?.reason,
-    failure: failure && { cause: failure.cause, since: failure.since, remedy: REMEDIES[failure.cause] },
+    failure: failure && { cause: failure.cause, since: failure.since, remedy: remedyOf(failure.cause, facts) },
     conflict: definition && conflictText(definition),
     warning: warnings.join('; ') || undefined,
   };
+}
+
+function remedyOf(cause: ScheduleFailure['cause'], { hasOnlyGuests }: ScheduleFacts): string {
+  return cause === 'not-run' && hasOnlyGuests ? START_REMEDY : REMEDIES[cause];
 }
 
 /**

@@ -304,7 +304,8 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
   private viewsOf(schedules: readonly Schedule[]): readonly ScheduleView[] {
     const nowMs = this.clock.now();
     const [runsByName, runningByName] = [this.lastRuns.all(), this.runRecords.running(nowMs)];
-    const seesApplication = this.engine.isGuest === true && this.supervisor?.directory.hasOnlyGuests === false;
+    const hasOnlyGuests = this.supervisor?.directory.hasOnlyGuests === true;
+    const seesApplication = this.engine.isGuest === true && !hasOnlyGuests;
     return schedules.map((schedule) => {
       const { name } = schedule;
       const definition = this.fixed.find(name);
@@ -314,6 +315,7 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
         runs: runsByName.get(name.toLowerCase()) ?? [],
         running: runningByName.get(name),
         definition,
+        hasOnlyGuests,
         isRemoved: seesApplication && definition?.schedule === schedule && definition.node === undefined,
         nowMs,
       });
