@@ -276,6 +276,24 @@ describe.each(Object.keys(TRANSACTION_LIBRARIES))('concurrent requests through %
   });
 
   if (name === 'Drizzle on postgres.js')
+    it('keep a call behind the statements that the application has started', async () => {
+      const after = (id: string, start: (handle) => Promise<unknown>) =>
+        library.transaction((handle) =>
+          withTransaction(library.adapt(handle), async () => {
+            const [started, call] = [start(handle), STORE.produce(id)];
+            requireForCommit(undefined, call);
+            await Promise.all([started, call]);
+            if (id === 'undone') await library.run(handle, 'ROLLBACK TO own');
+          }),
+        );
+      received.length = 0;
+      await after('serializable', (handle) => handle.setTransaction({ isolationLevel: 'serializable' }));
+      await after('undone', (handle) => handle.execute('SAVEPOINT own').execute());
+      await untilDelivered(app, { timeoutMs: 60_000 });
+      expect(received).toEqual(['serializable']);
+    });
+
+  if (name === 'Drizzle on postgres.js')
     it('get the result of a slow statement that the COMMIT follows', async () => {
       let statement: Promise<unknown> | undefined;
       await library.transaction(async (handle) => {

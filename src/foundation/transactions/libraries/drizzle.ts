@@ -2,7 +2,7 @@ import { InvalidValueError } from '../../core/index.js';
 import { wrongHandle } from '../no-transaction.js';
 import type { OutboxTransaction } from '../transaction.port.js';
 import { failing, fieldOf, startNow } from './handles.js';
-import { inCallOrder, type PostgresJsTransaction, unlessAbandoned } from './postgres-js.js';
+import { type PostgresJsTransaction, unlessAbandoned, watchForSavepoint } from './postgres-js.js';
 import { hasMethod, hasMethodOf } from './recognition.js';
 import { templateOf } from './sql-template.js';
 
@@ -40,16 +40,18 @@ export function drizzleTransaction<Query>(
         ),
     );
   const client = fieldOf(fieldOf(transaction, 'session'), 'client');
-  const sender = inCallOrder(transaction);
+  let overtakingSavepoints = 0;
   return {
     query: async (text, values) => {
+      watchForSavepoint(client, () => (overtakingSavepoints += 1));
       const statement = startNow(() =>
-        sender.execute(sql(templateOf(text), ...values.map((value) => sql.param(value)))),
+        transaction.execute(sql(templateOf(text), ...values.map((value) => sql.param(value)))),
       );
       return hasMethod(client, 'savepoint') ? unlessAbandoned(client as PostgresJsTransaction, statement) : statement;
     },
     answersOneByOne: !hasMethod(client, 'savepoint'),
     identity: () => transaction,
+    nestingDepth: () => overtakingSavepoints,
     isOpen: () => hasMethod(transaction, 'rollback'),
   };
 }

@@ -1,5 +1,7 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { CALL_OUTLIVED } from '../no-transaction.js';
+import { scopeContext } from '../transaction-scope.js';
 import { fieldOf } from './handles.js';
 import { hasMethod } from './recognition.js';
 
@@ -12,26 +14,35 @@ import { hasMethod } from './recognition.js';
  */
 
 const NOT_SENT: readonly unknown[] = ['UNSAFE_TRANSACTION', 'TRANSACTION_ROLLED_BACK'];
+const QUERY_STARTS = 'tracing:postgres:query:start';
+/** The driver's own statement. One that the application writes cannot overtake. */
+const OWN_SAVEPOINT = /^savepoint "s\d/;
 const FIRST_PROBE_MS = 100;
 const MAX_PROBE_INTERVAL_MS = 1_000;
 
 /** The `sql` that postgres.js passes to the callback of `begin`. */
 export interface PostgresJsTransaction {
-  unsafe(text: string, ...rest: unknown[]): PromiseLike<unknown> & { execute(): unknown };
+  unsafe(text: string): PromiseLike<unknown>;
 }
 
 /**
- * Version 4 sends a SAVEPOINT one microtask sooner than a statement that Drizzle awaits, so it would overtake the mark
- * of an earlier call. This view of Drizzle's `tx` starts each statement at once. The application's objects stay as
- * they are.
+ * Version 4 sends a savepoint one microtask after it begins, and Drizzle's statements after two. So a later savepoint
+ * can overtake a statement. Sending that sooner would overtake the application's own statements instead.
+ *
+ * Call this just before a statement starts. It listens to the driver only for the microtasks in between.
  */
-export function inCallOrder<Tx extends object>(tx: Tx): Tx {
-  const session = fieldOf(tx, 'session') as object;
-  const client = fieldOf(session, 'client') as PostgresJsTransaction;
+export function watchForSavepoint(transaction: unknown, onSavepoint: () => void): void {
   // The transactions of version 3 have no `begin`.
-  if (!hasMethod(client, 'savepoint') || !hasMethod(client, 'begin')) return tx;
-  const eager = { unsafe: (text: string, ...rest: unknown[]): unknown => client.unsafe(text, ...rest).execute() };
-  return Object.create(tx, { session: { value: Object.create(session, { client: { value: eager } }) } }) as Tx;
+  if (!hasMethod(transaction, 'savepoint') || !hasMethod(transaction, 'begin')) return;
+  const scope = scopeContext()?.scope;
+  const onQuery = (message: unknown): void => {
+    // The message names no transaction, but it arrives in its sender's context.
+    const isOfOtherScope = (scopeContext()?.scope ?? scope) !== scope;
+    if (!isOfOtherScope && OWN_SAVEPOINT.test(String(fieldOf(message, 'query')))) onSavepoint();
+  };
+  void Promise.resolve()
+    .then(() => subscribe(QUERY_STARTS, onQuery))
+    .then(() => unsubscribe(QUERY_STARTS, onQuery));
 }
 
 /** Settles as the statement does, or rejects if its transaction has abandoned it. */
