@@ -1,6 +1,6 @@
-import type { Agent } from 'undici';
+import type { Dispatcher } from 'undici';
 import { API_HEADER, MAX_PAGE_LIMIT, type Page } from '../../foundation/admin-api/index.js';
-import { hideCredentialsInError, USER_AGENT } from '../../foundation/common/http-client/index.js';
+import { hideCredentialsInError, toleratePaddedLength, USER_AGENT } from '../../foundation/common/http-client/index.js';
 import { parseJson } from '../../foundation/common/json/index.js';
 import type { Address } from './address.js';
 import { CommandError } from './command.error.js';
@@ -26,13 +26,13 @@ const FIRST_ERROR_STATUS = 400;
 export class BrokerClient {
   private constructor(
     private readonly address: Address,
-    private readonly agent: Agent,
+    private readonly agent: Dispatcher,
   ) {}
 
   static async of(address: Address): Promise<BrokerClient> {
     const undici = await import('undici');
     const connect = address.ca === undefined ? {} : { ca: address.ca };
-    return new BrokerClient(address, new undici.Agent({ connect, allowH2: false }));
+    return new BrokerClient(address, new undici.Agent({ connect, allowH2: false }).compose(toleratePaddedLength));
   }
 
   get<T>(path: string, query: Query = {}, signal?: AbortSignal): Promise<T> {

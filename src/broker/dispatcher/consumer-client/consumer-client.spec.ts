@@ -352,6 +352,20 @@ describe.each<[string, () => ConsumerClient]>([
       await consumer.allClosed();
     });
 
+    it.each(['', ACK])('may have spaces after its content-length, with the body %j', async (body) => {
+      const response = `HTTP/1.1 200 OK\r\ncontent-length: ${body.length}    \r\n\r\n${body}`;
+      const consumer = await RawConsumer.start((socket) => socket.write(response));
+      for (let count = 0; count < 3; count += 1)
+        expect(await client.post(requestTo(consumer.host()))).toMatchObject({ status: 200, body: Buffer.from(body) });
+      expect(consumer.requests).toHaveLength(3);
+    });
+
+    it('fails if it ends before its padded content-length', async () => {
+      const head = `HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: ${ACK.length + 1}    `;
+      const consumer = await RawConsumer.start((socket) => socket.end(`${head}\r\n\r\n${ACK}`));
+      expect(await client.post(requestTo(consumer.host()))).toEqual(TRUNCATED);
+    });
+
     it('may have trailers', async () => {
       expect(
         await reply(

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { Injectable } from '@nestjs/common';
-import type { buildConnector, Client, Dispatcher } from 'undici';
-import { tolerateContinue, withUserAgent } from '../../../foundation/common/http-client/index.js';
+import type { buildConnector, Dispatcher } from 'undici';
+import { tolerateContinue, toleratePaddedLength, withUserAgent } from '../../../foundation/common/http-client/index.js';
 import { requireUndici } from '../../../foundation/common/packaging/index.js';
 import type { ConsumerClient, ConsumerReply, ConsumerRequest } from '../../../foundation/core/index.js';
 import { Attempt, type ResponseHeaders } from './attempt.js';
@@ -77,7 +77,7 @@ const MAX_RESPONSE_OVERHEAD_BYTES = 128 * 1024;
 
 /** One undici client with at most one socket, opened on demand and reopened after the consumer closes it. */
 class Connection {
-  private readonly client: Client;
+  private readonly client: Dispatcher;
   private socket: Socket | undefined;
   private attempt: Attempt | undefined;
   private maxAnswerBytes = 0;
@@ -102,7 +102,7 @@ class Connection {
         }) as unknown as Socket;
         tolerateContinue(this.socket);
       },
-    });
+    }).compose(toleratePaddedLength);
   }
 
   /** Whether part of the last request is unsent: the consumer responded early and may never read it. */

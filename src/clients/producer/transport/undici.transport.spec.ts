@@ -98,6 +98,15 @@ describe('UndiciTransport', () => {
     }
   });
 
+  it('accepts spaces after the content-length', async () => {
+    const url = await serve((_request, response) => response.writeHead(200, { 'content-length': '2    ' }).end('ok'));
+    const transport = transportTo(url);
+    for (let count = 0; count < 3; count += 1) {
+      const { status, body } = await send(transport);
+      expect([status, body.toString()]).toEqual([200, 'ok']);
+    }
+  });
+
   it('does not follow redirects', async () => {
     let requests = 0;
     const url = await serve((_request, response) => {

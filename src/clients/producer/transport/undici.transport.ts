@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { buildConnector, Dispatcher, Pool } from 'undici';
 import { closedWhileConnecting, type WaitSignal } from '../../../foundation/common/async/index.js';
-import { tolerateContinue, withUserAgent } from '../../../foundation/common/http-client/index.js';
+import { tolerateContinue, toleratePaddedLength, withUserAgent } from '../../../foundation/common/http-client/index.js';
 import { requireUndici } from '../../../foundation/common/packaging/index.js';
 import type { Host } from '../../../foundation/core/index.js';
 import type { AttemptRequest, AttemptTransport, CancelAttempt } from './attempt-transport.port.js';
@@ -39,7 +39,7 @@ export class UndiciTransport implements AttemptTransport {
         connect: connectorOf(connectTimeoutMs, ca),
       });
     this.pool = agent === undefined ? createPool() : undefined;
-    this.dispatcher = agent ?? (this.pool as Pool);
+    this.dispatcher = agent ?? (this.pool as Pool).compose(toleratePaddedLength);
   }
 
   send(request: AttemptRequest): Promise<TransportAnswer> {

@@ -8,4 +8,5 @@ export {
 export { retryAfterMs } from './retry-after.js';
 export { requestOnce, responseText } from './small-request.js';
 export { tolerateContinue } from './tolerate-continue.js';
+export { toleratePaddedLength } from './tolerate-padded-length.js';
 export { USER_AGENT, withUserAgent } from './user-agent.js';
