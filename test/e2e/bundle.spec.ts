@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
+import { rolldown } from 'rolldown';
 import { REPOSITORY } from '../package/installed-package.js';
 import { builtFiles, DIST, modulesIn } from '../support/built-package.js';
 
@@ -66,6 +67,14 @@ describe.each([
     expect(classes.filter(({ key, name }) => name !== key)).toMatchObject([
       { key: 'OutboxDatabase', name: 'PostgresDatabase' },
     ]);
+  });
+
+  it("shows a bundler no subpath of Kafka's client, because older versions have none", async () => {
+    const packages = new Set<string>();
+    const external = (id: string): boolean => !/^[./]/.test(id) && Boolean(packages.add(id));
+    await (await rolldown({ input: join(build, 'kafka/index.js'), platform: 'node', external })).generate();
+    expect(packages).toContain('@nestjs/common');
+    expect([...packages].filter((id) => id.startsWith('@platformatic/kafka/'))).toEqual([]);
   });
 
   it('keeps the names of its internal classes, which Nest prints', () => {

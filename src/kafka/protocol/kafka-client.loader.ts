@@ -19,17 +19,17 @@ export type KafkaClient = Pick<
 /** @throws {MmmqError} PACKAGE_MISSING if `@platformatic/kafka` is not installed */
 export async function loadKafkaClient(): Promise<KafkaClient> {
   try {
-    return { ...(await import('@platformatic/kafka')), ...(await loadCodecs()) };
+    return { ...(await import('@platformatic/kafka')), ...loadCodecs() };
   } catch (error) {
     throw missing(error);
   }
 }
 
 /** Older versions export the codecs only from the main module. Newer ones warn if they are taken from there. */
-async function loadCodecs(): Promise<Partial<KafkaClient>> {
+function loadCodecs(): Partial<KafkaClient> {
   try {
-    // The cast lets the package build with a version that lacks the module.
-    return await import('@platformatic/kafka/apis' as string);
+    // A bundler must not follow this, because it fails or warns if the installed version lacks the module.
+    return installedRequire()('@platformatic/kafka/apis') as Partial<KafkaClient>;
   } catch {
     return {};
   }
