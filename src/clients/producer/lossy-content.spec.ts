@@ -24,6 +24,7 @@ describe('findLossyValue', () => {
     ['Uint8Array', new Uint8Array(1)],
     ['URLSearchParams', new URLSearchParams('a=1')],
     ['Array Iterator', [1].values()],
+    ['Bag', { [Symbol.toStringTag]: 'Bag', [Symbol.iterator]: () => [1].values() }],
     ['NaN', Number.NaN],
     ['-Infinity', Number.NEGATIVE_INFINITY],
     ['Invalid Date', new Date('never')],

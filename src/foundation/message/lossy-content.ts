@@ -43,7 +43,8 @@ function lossIn(value: unknown): LossyValue | undefined {
     return value instanceof Date && Number.isNaN(value.getTime()) ? lossy('Invalid Date') : undefined;
   if (typeof value !== 'object') return lossy(typeof value);
   if (Array.isArray(value)) return lossInArray(value);
-  const isPlain = value.constructor === Object;
+  // An iterable, such as `arguments`, can have this constructor too.
+  const isPlain = value.constructor === Object && !(Symbol.iterator in value);
   return (isPlain ? undefined : lossOfInstance(value)) ?? lossInProperties(value);
 }
 
