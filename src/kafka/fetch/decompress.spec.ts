@@ -94,6 +94,10 @@ describe('decompress', () => {
     expect(() => unpack('zstd', two, 2 * TEXT.length - 1)).toThrow(OutputLimitError);
   });
 
+  it('reads empty zstd data', () => {
+    expect(unpack('zstd', Buffer.alloc(0), 1)).toHaveLength(0);
+  });
+
   it('stops zstd data that expands to gigabytes', () => {
     expect(() => unpack('zstd', zstdRuns(0x38, 30_000, 131_072), 2 ** 20)).toThrow(OutputLimitError);
   });

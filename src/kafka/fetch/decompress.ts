@@ -36,6 +36,7 @@ export function decompress(codec: number, input: Buffer, maxBytes: number): Buff
 }
 
 function decompressZstd(input: Buffer, maxBytes: number): Buffer {
+  if (input.length === 0) return input;
   const options = { maxOutputLength: maxBytes, params: ZSTD_PARAMETERS, info: true };
   const { buffer, engine } = zlib.zstdDecompressSync(input, options) as unknown as Decompressed;
   // zlib ignores what follows its last frame, and those bytes may hold records.
