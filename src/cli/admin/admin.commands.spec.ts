@@ -502,6 +502,13 @@ describe('the connection', () => {
     }
   });
 
+  it('accepts spaces after the content-length of a response', async () => {
+    const body = '{"items":[],"next":null}';
+    const headers = { 'mmmq-admin-api': '1', 'content-length': `${body.length}    ` };
+    const url = await serve(createServer((_request, response) => response.writeHead(200, headers).end(body)));
+    expect(await run(`topics list --url ${url}`)).toMatchObject({ code: 0 });
+  });
+
   it('tells another server from the admin API, and a pattern from a topic', async () => {
     const url = await serve(createServer((_request, response) => response.end('{"acknowledgement":"ACK"}')));
     expect(await run(`status --url ${url}`)).toEqual(failure(2, 'is not the admin API'));
