@@ -1,14 +1,15 @@
 import { rejecting } from '../common/async/index.js';
-import { serverErrorOf, SqlState } from '../common/postgres/database-errors.js';
+import { isDatabaseOutage, serverErrorOf, SqlState } from '../common/postgres/database-errors.js';
 import { type CallTable, ErrorCode, errorMessage, MmmqError, type StagingTransaction } from '../core/index.js';
 import { afterOutcome, isCommitSlow } from './commit-wait.js';
 import { checkedTransaction, identityOf, isTransaction, TRANSACTION_ENDED } from './current-transaction.js';
 import { warnOfCallAfterInnerCommit, warnOfLateCall } from './discard-warnings.js';
+import { causesOf } from './error-causes.js';
 import { type Hold, rejectingHold } from './held-calls.js';
 import { missingTransaction } from './no-transaction.js';
 import { scopeContext, type TransactionScope } from './transaction-scope.js';
 import type { OutboxTransaction } from './transaction.port.js';
-import { ignoreIfUnhandled } from './unhandled-rejections.js';
+import { ignoreIfUnhandled, ignoreUnlessCommitted } from './unhandled-rejections.js';
 import { hasOptedOut } from './without-transaction.js';
 
 /*
@@ -295,7 +296,10 @@ async function inCommitHook<Transaction extends StagingTransaction, Result>(
   const mayBeOvertaken = hasEnded() || (!isHook && call.wasOvertaken !== true);
   if (mayBeOvertaken && errorMessage(error).includes(TRANSACTION_ENDED))
     return afterEnd({ ...call, wasOvertaken: true }, scope, transaction);
-  if (ownFailure.noteCallError(error)) ignoreIfUnhandled(error);
+  // After a failed commit, the pool may close the connection under the call.
+  if (ownFailure.noteCallError(error) || hasRolledBack(scope)) ignoreIfUnhandled(error);
+  else if (scope.phase === 'committing' && causesOf(error).some(isDatabaseOutage))
+    ignoreUnlessCommitted(error, new Promise((resolve) => scope.onEnd(() => resolve(hasRolledBack(scope)))));
   return joined;
 }
 

@@ -30,6 +30,18 @@ export function ignoreIfUnhandled(error: unknown, onIgnored: () => void = ignore
   });
 }
 
+/**
+ * For the error of a call whose transaction may still commit. After a commit, the rejection is raised again.
+ * @param hasFailed resolves when the transaction has ended
+ */
+export function ignoreUnlessCommitted(error: unknown, hasFailed: Promise<boolean>): void {
+  const report = async (reason: unknown): Promise<void> => {
+    if (!(await hasFailed)) throw reportIfUnhandled(reason, false);
+    warnOfIgnoredRejection(errorMessage(reason));
+  };
+  dropIfUnhandled(error, (reason) => void report(reason));
+}
+
 /** Like {@link ignoreIfUnhandled}, for any error, and without the warning. */
 export function dropIfUnhandled(error: unknown, onIgnored: Reaction = ignore): void {
   if (!isObject(error)) return;

@@ -26,6 +26,11 @@ const RELEASED: Results = {
 const RELEASED_ON_TYPEORM: Results = {
   'rolls back its own savepoint around a failed write in a commit hook': ['resolved', ['order'], []],
   'catches a call whose statements a query hook forbids': ['resolved', ['order'], []],
+  'gets the unhandled rejection of a call that times out in a hook, if the commit succeeds': [
+    ['resolved', 'Query read timeout'],
+    ['order'],
+    [],
+  ],
   'calls during a slow commit hook of a read-only transaction': ['resolved', [], ['job']],
   'catches a call that has waited for a slow stream in a read-only transaction': [REFUSED, [], []],
   'calls during a commit that is slow, and succeeds or fails': [
@@ -93,6 +98,9 @@ const CORRECTED_ON_TYPEORM: Results = {
   'a commit hook catches a call that has lost a conflict': [['conflict', false], [], []],
   'the write of a commit hook fails when COMMIT is on its way': ['conflict', [], []],
   'the pool closes the connection under a call that the commit has overtaken': ['resolved', [], ['job']],
+  'the pool closes it under calls that a failed commit has overtaken': [[true, true], [], []],
+  'the connection breaks under such calls': [[true, true], [], []],
+  'it breaks while a further hook runs': [[true, true], [], []],
   'a runner serves further transactions after a call in a commit hook has failed': [
     [REFUSED, 'resolved'],
     ['second'],

@@ -172,6 +172,24 @@ export const RELEASED_ON_TYPEORM: Cases = {
     return outcomeOf(placing).finally(() => given.native.subscribers.pop());
   },
 
+  async 'gets the unhandled rejection of a call that times out in a hook, if the commit succeeds'(given) {
+    const hasTimedOut = new Gate();
+    const beforeQuery = ({ query }) => {
+      if (!query.includes('set_config')) return;
+      hasTimedOut.open();
+      throw new Error('Query read timeout');
+    };
+    given.native.subscribers.push({ beforeQuery });
+    const reported = once(process, 'unhandledRejection');
+    const placing = given.transaction(async (manager) => {
+      await given.insert(manager, 'order');
+      given.onCommit(manager, 'before', () => (void given.add('job'), hasTimedOut.opened.then(() => setImmediate())));
+    });
+    const [outcome, [reason]] = await Promise.all([outcomeOf(placing), reported]);
+    given.native.subscribers.pop();
+    return [outcome, reason.message];
+  },
+
   async 'calls during a slow commit hook of a read-only transaction'(given) {
     let late: Promise<string>;
     await given.transaction(async (manager) => {
@@ -414,6 +432,29 @@ function useUp({ queryRunner }): void {
   Reflect.set(queryRunner.databaseConnection, '_poolUseCount', Infinity);
 }
 
+function breakConnection({ queryRunner }): void {
+  queryRunner.databaseConnection.connection.stream.destroy();
+}
+
+/** Only the last call of its commit hook is handled. It returns whether the transaction and that call have failed. */
+async function failCommitUnderCalls(
+  given: Case,
+  prepareFailure: (manager) => Promise<void>,
+  furtherHook: (last: Promise<string>) => Promise<unknown> = async () => undefined,
+): Promise<unknown[]> {
+  let last: Promise<string>;
+  const placing = given.transaction(async (manager) => {
+    await given.insert(manager, 'order');
+    await prepareFailure(manager);
+    given.onCommit(manager, 'before', async () => {
+      for (const call of [given.add, given.produce, given.emitAsync]) void call('unawaited');
+      last = outcomeOf(given.add('last'));
+    });
+    given.onCommit(manager, 'before', () => furtherHook(last));
+  }, true);
+  return [await outcomeOf(placing), await last].map((outcome) => outcome !== 'resolved');
+}
+
 async function eachRow({ stream }: Case, manager, work: (id: string) => unknown): Promise<void> {
   for await (const { n } of await stream(manager, ROWS)) await work(String(n));
 }
@@ -598,6 +639,24 @@ export const CORRECTED_ON_TYPEORM: Cases = {
     });
     return added;
   },
+
+  'the pool closes it under calls that a failed commit has overtaken': (given) =>
+    failCommitUnderCalls(given, async (manager) => {
+      useUp(manager);
+      await given.shop.doom(given, manager);
+    }),
+
+  'the connection breaks under such calls': (given) =>
+    failCommitUnderCalls(given, async (manager) => {
+      given.onCommit(manager, 'before', async () => breakConnection(manager));
+    }),
+
+  'it breaks while a further hook runs': (given) =>
+    failCommitUnderCalls(
+      given,
+      async (manager) => given.onCommit(manager, 'before', async () => breakConnection(manager)),
+      (last) => last.then(() => setImmediate()),
+    ),
 
   async 'a runner serves further transactions after a call in a commit hook has failed'(given) {
     const runner = given.native.createQueryRunner();
