@@ -232,7 +232,14 @@ export const TRANSACTION_LIBRARIES = available<(url: string, connections?: numbe
       const sequelize = new Sequelize(url, { logging: false, pool: { max } });
       return {
         transaction: (work) => sequelize.transaction(work),
-        savepoint: (transaction, work) => sequelize.transaction({ transaction }, work),
+        // Sequelize 6 repeats the names of savepoints on each level, and renames a savepoint after the one inside it.
+        // Its rollback would stop at the inner one, and keep rows, with or without mmmq.
+        savepoint(transaction, work) {
+          const { name, savepoints } = transaction;
+          return sequelize
+            .transaction({ transaction }, (inner) => work(Object.assign(inner, { savepoints })))
+            .finally(() => Object.assign(transaction, { name }));
+        },
         run: (transaction, text) => sequelize.query(text, { transaction }),
         adapt: sequelizeTransaction,
         client: sequelize,
