@@ -38,7 +38,17 @@ export interface TransactionLibrary<Handle = unknown> {
 }
 
 const HANG_MS = 60_000;
-const SAVEPOINT = ['SAVEPOINT s', 'RELEASE s', 'ROLLBACK TO s'];
+let savepointCount = 0;
+
+/** A savepoint stays after its rollback. With the same name, it would take the rollback of the one around it. */
+function newSavepointName(): string {
+  return `s${(savepointCount += 1)}`;
+}
+
+function savepointStatements(): string[] {
+  const name = newSavepointName();
+  return [`SAVEPOINT ${name}`, `RELEASE ${name}`, `ROLLBACK TO ${name}`];
+}
 
 async function between(
   run: (text: string) => Promise<unknown>,
@@ -74,7 +84,7 @@ async function pg(url: string, max = 1): Promise<TransactionLibrary<PoolClient>>
     savepoint: (client, work) =>
       between(
         (text) => client.query(text),
-        SAVEPOINT,
+        savepointStatements(),
         () => work(client),
       ),
     run: (client, text) => client.query(text),
@@ -93,7 +103,7 @@ async function kysely(url: string, packageName: string, max: number) {
     savepoint: (trx, work) =>
       between(
         (text) => run(trx, text),
-        SAVEPOINT,
+        savepointStatements(),
         () => work(trx),
       ),
     run,
@@ -125,12 +135,13 @@ async function controlledKysely(
       );
     },
     async savepoint(outer, work) {
-      const trx = await outer.savepoint('s').execute();
+      const name = newSavepointName();
+      const trx = await outer.savepoint(name).execute();
       await work(trx as never).then(
-        () => trx.releaseSavepoint('s').execute(),
+        () => trx.releaseSavepoint(name).execute(),
         (error: unknown) =>
           trx
-            .rollbackToSavepoint('s')
+            .rollbackToSavepoint(name)
             .execute()
             .then(() => Promise.reject(error)),
       );
@@ -259,7 +270,7 @@ export const TRANSACTION_LIBRARIES = available<(url: string, connections?: numbe
           tx.$transaction?.(work) ??
           between(
             (text) => run(tx, text),
-            SAVEPOINT,
+            savepointStatements(),
             () => work(tx),
           ),
         run,

@@ -71,6 +71,7 @@ export class Run {
   readonly #outcomes: { path: string; code: string; block: Block | undefined }[] = [];
   readonly #calls: Call[] = [];
   readonly #running: Promise<unknown>[] = [];
+  #savepointCount = 0;
 
   constructor(
     readonly id: string,
@@ -249,12 +250,13 @@ export class Run {
   }
 
   async #rawSavepoint(handle: unknown, work: (handle: unknown) => Promise<void>): Promise<void> {
-    await this.client.run(handle, 'SAVEPOINT own');
+    const name = `own${(this.#savepointCount += 1)}`;
+    await this.client.run(handle, `SAVEPOINT ${name}`);
     try {
       await work(handle);
-      await this.client.run(handle, 'RELEASE own');
+      await this.client.run(handle, `RELEASE ${name}`);
     } catch (error) {
-      await this.client.run(handle, 'ROLLBACK TO own');
+      await this.client.run(handle, `ROLLBACK TO ${name}`);
       throw error;
     }
   }
