@@ -85,6 +85,11 @@ export class OwnFailure {
     this.#last = { ...statement };
   }
 
+  /** Call it when a scope rejects. The code around that has then seen the failure, so its own errors stay. */
+  noteReported(): void {
+    if (this.#last !== undefined) this.#last.mayHaveSkipped = false;
+  }
+
   /** For a scope inside this one's, which may have been in the same transaction. */
   adopt(inner: OwnFailure): void {
     if (inner.mayHaveAborted && !this.mayHaveLostWrites) this.#last = { ...(inner.#last as Failure) };

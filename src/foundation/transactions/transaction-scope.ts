@@ -181,7 +181,9 @@ export class TransactionScope {
     this.#rollBack();
     // After the rollback, their statements would reach the connection's next user.
     while (this.#calls.size > 0) await Promise.all(this.#calls);
-    throw this.errorFor(this.#failure.error, this.#failure.isThrown);
+    const reported = this.errorFor(this.#failure.error, this.#failure.isThrown);
+    this.#connection.ownFailure.noteReported();
+    throw reported;
   }
 
   /**

@@ -20,6 +20,11 @@ const RELEASED: Results = {
   'wraps the error of a call that has lost a conflict': ['RangeError', [], []],
   'wraps the error of a statement after such a call': ['RangeError', [], []],
   'throws its own error after such a call': ['declined', [], []],
+  'throws its own error after an inner block has reported the conflict of two calls': [
+    ['declined', 'declined'],
+    [],
+    [],
+  ],
   'gets the error of its own call': [true, [], []],
 };
 

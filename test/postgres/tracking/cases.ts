@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
-import { withoutTransaction, withTransaction, typeOrmTransaction } from 'mmmq';
+import { prismaTransaction, withoutTransaction, withTransaction, typeOrmTransaction } from 'mmmq';
 import { load } from '../../library-versions/library-set.js';
 import { Gate } from '../../support/gate.js';
 import { until } from '../../support/until.js';
@@ -142,6 +142,21 @@ export const RELEASED: Cases = {
         await given.add('job').catch(() => undefined);
       },
     ),
+
+  async 'throws its own error after an inner block has reported the conflict of two calls'(given) {
+    const adapt = given.shop.setup.isPrisma ? prismaTransaction : typeOrmTransaction;
+    const joined = (handle, work) => withTransaction(adapt(handle), work);
+    const after = (inner) =>
+      declined(
+        (work) => given.transaction(work, true),
+        async (handle) => {
+          await given.shop.doom(given, handle);
+          await inner(handle, () => Promise.all([given.add('job'), given.produce('event')])).catch(() => undefined);
+        },
+      );
+    // Prisma 6 has no savepoints.
+    return [await after(joined), await after(given.savepoint ?? joined)];
+  },
 
   'gets the error of its own call': async ({ transaction, shop }) => {
     let thrown: unknown;

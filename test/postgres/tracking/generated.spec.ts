@@ -42,6 +42,20 @@ it('lets no statement of a transaction that has lost a conflict run in the next 
   expect(JSON.parse(output)).toEqual({ passed: 10, failed: 0, skipped: {}, failures: [] });
 }, 180_000);
 
+it.each(EXPLICIT)(
+  'keeps nested transactions and savepoints apart: %s',
+  async (setup) => {
+    const programs = [
+      'transaction(serializable(conflict, all(add, produce)))',
+      'transaction(try(savepoint(emitAsync, savepoint(dup))))',
+      'transaction(try(rawSavepoint(emitAsync, rawSavepoint(dup))))',
+    ];
+    const { output } = await run('generated.program.ts', ['--setup', setup, ...programs]);
+    expect(JSON.parse(output)).toEqual({ passed: 3, failed: 0, skipped: {}, failures: [] });
+  },
+  180_000,
+);
+
 it('prints a program as a line from which it can be run again', () => {
   const programs = generatePrograms(SWEEP_SEED, []);
   for (let count = 0; count < 100; count += 1) {
