@@ -16,6 +16,7 @@ import { KafkaRequestError } from '../protocol/index.js';
 import { kafkaSettings, type KafkaDestination, type KafkaOptions } from '../settings/index.js';
 import { KafkaTopologyError, TopologyWatcher } from './index.js';
 import type { ProvisioningDocument } from './provisioning.document.js';
+import { isSigned } from './provisioning.signature.js';
 import { ProvisioningWatch } from './provisioning.watch.js';
 
 const newDirectory = temporaryDirectories();
@@ -287,9 +288,13 @@ describe('provisioning evidence', () => {
   it('rejects a long blank signature quickly', async () => {
     const { evidence, start } = await watched();
     await evidence.put('provisioning.json.sig', `${' '.repeat(16_383)}!`);
-    const { user } = process.cpuUsage();
     expect(await start()).toContain('PROVISIONING_SIGNATURE');
-    expect(process.cpuUsage().user - user).toBeLessThan(200_000);
+
+    // The whole process would also count the startup and the garbage collector's threads.
+    const { publicKey } = generateKeyPairSync('ed25519');
+    const { user } = process.threadCpuUsage();
+    expect(isSigned(Buffer.alloc(0), Buffer.from(`${' '.repeat(200_000)}!`), publicKey)).toBe(false);
+    expect(process.threadCpuUsage().user - user).toBeLessThan(2_000_000);
   });
 
   it('fails startup if invalid, even while the brokers are unavailable', async () => {
