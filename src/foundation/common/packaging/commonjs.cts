@@ -34,13 +34,22 @@ export function requirePg(onMissing: (error: unknown) => never): unknown {
  * so that the package is loaded before the first message.
  */
 
-/** On load, undici replaces a global dispatcher that an older version has set, such as the application's proxy. */
-export function requireUndici(): typeof import('undici') {
-  const key = Symbol.for('undici.globalDispatcher.1');
-  const dispatcher: unknown = Reflect.get(globalThis, key);
-  const undici = require('undici');
-  if (dispatcher !== undefined) Reflect.set(globalThis, key, dispatcher);
-  return undici;
+/**
+ * The entry point of undici sets the global dispatcher, which belongs to the application. It would replace a proxy that
+ * undici 6 has set, and undici 6 and 7 cannot compose it. These files set nothing. Their paths are not public, so the
+ * dependency needs its exact version. Their dispatchers have `dispatch`, but not `request`.
+ */
+export function requireUndici(): Pick<
+  typeof import('undici'),
+  'Client' | 'Pool' | 'buildConnector' | 'errors' | 'util'
+> {
+  return {
+    Client: require('undici/lib/dispatcher/client.js'),
+    Pool: require('undici/lib/dispatcher/pool.js'),
+    buildConnector: require('undici/lib/core/connect.js'),
+    errors: require('undici/lib/core/errors.js'),
+    util: require('undici/lib/core/util.js'),
+  };
 }
 
 /** The caller names the type, because the package declares different classes for `import` and `require`. */
