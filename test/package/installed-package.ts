@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { build } from 'esbuild';
 import { runCompiler } from './compiler.js';
 
 export const REPOSITORY = join(import.meta.dirname, '../..');
@@ -25,6 +26,11 @@ const TSCONFIG = {
   },
   include: ['src'],
 };
+
+/** Packages that Nest and Express load only if they are installed. Every bundle of a Nest application lists them. */
+const NOT_BUNDLED = ['@nestjs/microservices', '@nestjs/websockets'];
+const REQUIRE_IN_ESM = `import { createRequire as newRequire } from 'node:module';
+  const require = newRequire(import.meta.url);`;
 
 interface Manifest {
   readonly dependencies: Record<string, string>;
@@ -83,4 +89,19 @@ export async function link(app: string, name: string, alias: string = name): Pro
 export async function compile(app: string): Promise<readonly string[]> {
   await writeFile(join(app, 'tsconfig.json'), JSON.stringify(TSCONFIG));
   return (await runCompiler(app)).split('\n').filter((line) => /^\S/.test(line));
+}
+
+/** Bundles an application as docs/reference/compatibility.md says. */
+export async function bundle(main: string, outfile: string, format: 'cjs' | 'esm'): Promise<void> {
+  await build({
+    entryPoints: [main],
+    outfile,
+    bundle: true,
+    platform: 'node',
+    format,
+    keepNames: true,
+    external: NOT_BUNDLED,
+    banner: { js: format === 'esm' ? REQUIRE_IN_ESM : '' },
+    logLevel: 'error',
+  });
 }

@@ -4,13 +4,12 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { build } from 'esbuild';
 import { nodeProcesses } from '../support/node-process.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { oneInGate } from '../support/sweep-budget.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { TestConsumer } from '../support/test-consumer.js';
-import { pack, REPOSITORY } from './installed-package.js';
+import { bundle, pack, REPOSITORY } from './installed-package.js';
 import { INSTALL_TIMEOUT_MS, MAIN_OUTPUT, NestApplication, OLDER_PEERS } from './nest-application.js';
 
 const MAJORS = [10, 11, 12];
@@ -33,11 +32,6 @@ const SHOP_OUTPUT = {
 const WRAPPED = ['BeforeShutdown', 'Bootstrap', 'Destroy', 'Init', 'Shutdown'].map(
   (hook) => `NestApplicationContext.call${hook}Hook`,
 );
-
-/** Packages that Nest and Express load only if they are installed. Every bundle of a Nest application lists them. */
-const NOT_BUNDLED = ['@nestjs/microservices', '@nestjs/websockets'];
-const REQUIRE_IN_ESM = `import { createRequire as newRequire } from 'node:module';
-  const require = newRequire(import.meta.url);`;
 
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();
@@ -159,17 +153,7 @@ describe.each(MAJORS)('an application from "nest new" of Nest %i', (major) => {
     expect(JSON.parse((await app.run(['node', main])).stdout)).toEqual(MAIN_OUTPUT);
     const [format, file] = major < 12 ? (['cjs', 'main.cjs'] as const) : (['esm', 'main.mjs'] as const);
     const cwd = await newDirectory();
-    await build({
-      entryPoints: [main],
-      outfile: join(cwd, file),
-      bundle: true,
-      platform: 'node',
-      format,
-      keepNames: true,
-      external: NOT_BUNDLED,
-      banner: { js: format === 'esm' ? REQUIRE_IN_ESM : '' },
-      logLevel: 'error',
-    });
+    await bundle(main, join(cwd, file), format);
     expect(JSON.parse((await app.run(['node', file], { cwd })).stdout)).toEqual(MAIN_OUTPUT);
   });
 

@@ -6,11 +6,12 @@ import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
 import ts from 'typescript';
+import packageJson from '../../package.json' with { type: 'json' };
 import { linksOf } from '../support/markdown.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { untilTrue } from '../support/until.js';
-import { compile, install, link, pack, REPOSITORY } from './installed-package.js';
+import { bundle, compile, install, link, pack, REPOSITORY } from './installed-package.js';
 
 const SPOOL = `
   import { DiskQueue, DiskQueueModule, FileError, type DiskQueueOptions, type InFlightMessage } from 'mmmq/disk-queue';
@@ -392,6 +393,21 @@ describe('the package, installed from its tarball', () => {
       code: 2,
       stderr: expect.stringContaining('run "npm install ajv@8'),
     });
+  });
+
+  it('can be bundled without any optional peer but bullmq, and reports a missing one when it is used', async () => {
+    for (const name of Object.keys(packageJson.peerDependenciesMeta))
+      if (name !== 'bullmq') await rm(join(app, 'node_modules', name));
+    const imports = Object.keys(packageJson.exports)
+      // Each of these two extends a Nest package of the same name.
+      .filter((path) => !['./microservices', './testing'].includes(path) && !path.endsWith('.json'))
+      .map((path, index) => `export * as subpath${index} from 'mmmq${path.slice(1)}';`);
+    await writeFile(join(app, 'without.mjs'), imports.join('\n') + WITHOUT_AJV);
+    const cwd = await newDirectory();
+    await bundle(join(app, 'without.mjs'), join(cwd, 'main.mjs'), 'esm');
+    const bundled = start(join(cwd, 'main.mjs'), { cwd });
+    expect(await bundled.ended()).toEqual({ code: 0, signal: null });
+    expect(bundled.output).toMatch(/^true contracts need ajv, which is not installed/);
   });
 
   it('has outbox types that need neither pg nor prom-client, and accept a prom-client registry [O38]', async () => {

@@ -68,7 +68,9 @@ async function packages(): Promise<{ readonly Ajv2020: typeof Ajv; readonly addF
   checkPeerVersion('ajv');
   checkPeerVersion('ajv-formats');
   try {
-    const [{ Ajv2020 }, formats] = await Promise.all([import('ajv/dist/2020.js'), import('ajv-formats')]);
+    // esbuild accepts a missing package only if its import is awaited directly, and not through `Promise.all`.
+    const { Ajv2020 } = await import('ajv/dist/2020.js');
+    const formats = await import('ajv-formats');
     return { Ajv2020, addFormats: formats.default.default };
   } catch (error) {
     throw missingPackage('contracts need ajv', 'npm install ajv@8 ajv-formats@3', error);
