@@ -509,6 +509,18 @@ describe('the connection', () => {
     expect(await run(`topics list --url ${url}`)).toMatchObject({ code: 0 });
   });
 
+  it('skips a "100 Continue" that it did not request', async () => {
+    const url = await serve(
+      createServer((_request, response) => {
+        response.writeContinue();
+        response.writeHead(200, { 'mmmq-admin-api': '1' });
+        response.end('{"acknowledgement":"ACK","topic":"a","offset":0,"items":[],"next":null}');
+      }),
+    );
+    expect(await run(`publish a 1 --url ${url}`)).toMatchObject({ code: 0 });
+    expect(await run(`topics list --url ${url}`)).toMatchObject({ code: 0 });
+  });
+
   it('tells another server from the admin API, and a pattern from a topic', async () => {
     const url = await serve(createServer((_request, response) => response.end('{"acknowledgement":"ACK"}')));
     expect(await run(`status --url ${url}`)).toEqual(failure(2, 'is not the admin API'));

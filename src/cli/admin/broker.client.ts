@@ -1,6 +1,11 @@
 import type { Dispatcher } from 'undici';
 import { API_HEADER, MAX_PAGE_LIMIT, type Page } from '../../foundation/admin-api/index.js';
-import { hideCredentialsInError, toleratePaddedLength, USER_AGENT } from '../../foundation/common/http-client/index.js';
+import {
+  hideCredentialsInError,
+  tolerateContinue,
+  toleratePaddedLength,
+  USER_AGENT,
+} from '../../foundation/common/http-client/index.js';
 import { parseJson } from '../../foundation/common/json/index.js';
 import type { Address } from './address.js';
 import { CommandError } from './command.error.js';
@@ -31,8 +36,16 @@ export class BrokerClient {
 
   static async of(address: Address): Promise<BrokerClient> {
     const undici = await import('undici');
-    const connect = address.ca === undefined ? {} : { ca: address.ca };
-    return new BrokerClient(address, new undici.Agent({ connect, allowH2: false }).compose(toleratePaddedLength));
+    const connect = undici.buildConnector({ allowH2: false, ...(address.ca !== undefined && { ca: address.ca }) });
+    const agent = new undici.Agent({
+      allowH2: false,
+      connect: (options, callback) =>
+        connect(options, (...outcome) => {
+          if (outcome[0] === null) tolerateContinue(outcome[1]);
+          callback(...outcome);
+        }),
+    });
+    return new BrokerClient(address, agent.compose(toleratePaddedLength));
   }
 
   get<T>(path: string, query: Query = {}, signal?: AbortSignal): Promise<T> {
