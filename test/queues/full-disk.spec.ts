@@ -246,7 +246,10 @@ describe('the disk space of job queues', () => {
     // JSON needs six bytes for each of these characters.
     const named = Array.from({ length: 300 }, (_, n) => newJob('job', '{}', { id: `${'\u0001'.repeat(1_000)}${n}` }));
     await store.call('addJobs', QUEUE, named);
+    const { bytes } = store.log.usage;
     await store.call('trimEvents', QUEUE, 0);
+    // A burst delays the first compaction by two pauses, and on a busy machine that delay would look like rest.
+    await until(() => store.log.usage.bytes < bytes);
     await comesToRest(async () => undefined);
     expect(store.log.firstOffset).toBeGreaterThan(0);
   });
